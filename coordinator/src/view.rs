@@ -210,6 +210,21 @@ impl BuildView {
         let mut plan = plan(&self.build, &self.results);
         if let Some(found) = &mut plan.findings.faster {
             found.looks += self.other_looks;
+            found.search_seconds = found.measured.as_ref().map(|measured| {
+                let spans = self
+                    .results
+                    .values()
+                    .flat_map(|ended| &ended.took)
+                    .flat_map(|(_, took)| &took.spans);
+                let ms: u64 = spans.map(|(start, end)| end.saturating_sub(*start)).sum();
+                let threads = measured
+                    .on_source
+                    .times
+                    .conditions
+                    .decoders
+                    .map_or(self.build.threads, |_| 1);
+                ms as f64 / 1e3 * f64::from(threads)
+            });
         }
         if let Some(found) = &mut plan.findings.confirmation {
             found.looks += self.other_looks;

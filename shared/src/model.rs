@@ -74,6 +74,9 @@ pub struct Model {
     /// The normalised input is padded with zeros to this size, on the right and below.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub padded: Option<Size>,
+    /// The only classes whose objects count, sorted; empty for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub detected: Vec<u16>,
     /// How its outputs are read and compared.
     #[serde(default, skip_serializing_if = "Rules::are_default")]
     pub rules: Rules,
@@ -114,6 +117,7 @@ impl Model {
             self.resize.frame.release(),
             Release::V0_3.when(has_options),
             Release::V0_4.when(self.via_input || self.rules.scale.is_some() || self.rules.scaled_jpeg),
+            Release::V0_4.when(!self.detected.is_empty()),
         ])
     }
 

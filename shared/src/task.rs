@@ -21,6 +21,7 @@ mod files;
 mod guess;
 mod input;
 mod kind;
+mod lessons;
 mod model;
 mod nets;
 mod profile;
@@ -39,10 +40,11 @@ pub use design::{ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
 pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
 pub use failure::{Failure, FailureClass};
-pub use faster::{Cascade, CascadeStep, FasterStep, LastStep, Lesson, Lessons, Lightened, StepTime};
+pub use faster::{Cascade, CascadeStep, FasterStep, LastStep, Lightened, StepTime};
 pub use files::{BadFiles, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};
+pub use lessons::{Backbone, Lesson, Lessons};
 pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed, Sketch};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
@@ -164,7 +166,7 @@ pub enum Outcome {
     },
     /// Of [`FasterStep::Teach`].
     Lesson(Lesson),
-    /// Of [`FasterStep::Export`].
+    /// Of [`FasterStep::Export`], [`FasterStep::Record`] and [`FasterStep::See`].
     Exported {
         /// The student's package.
         file: ObjectRef,
@@ -251,6 +253,11 @@ impl Task {
                 net(&task.net),
                 task.input.release(),
                 V0_3.when(task.lessons.is_some()),
+                Release::V0_4.when(
+                    task.lessons
+                        .as_ref()
+                        .is_some_and(|own| own.keeps_statistics || !own.features.is_empty()),
+                ),
                 E82cca72.when(!task.hyper.measure.is_plain() || !task.mix.is_empty()),
                 A55b8344.when(task.net.detector().is_some() && !task.mix.is_empty()),
             ]),
@@ -332,7 +339,12 @@ impl Task {
                 self,
                 Task::Model(ModelTask {
                     step: ModelStep::Faster(
-                        FasterStep::Teach(_) | FasterStep::Export { .. } | FasterStep::Lighten { .. }
+                        FasterStep::Teach(_)
+                            | FasterStep::TeachScaled(_)
+                            | FasterStep::Record
+                            | FasterStep::See(_)
+                            | FasterStep::Export { .. }
+                            | FasterStep::Lighten { .. }
                     ),
                     ..
                 })

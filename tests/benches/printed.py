@@ -19,11 +19,12 @@ from publish import RESULTS, publish
 
 CHAPTER = "Printed and measured"
 HEAD = ["predictor, printed", "measured", "drop-in file, printed", "measured"]
+MODEL_SHARE = 0.5
 Classify = Callable[[list[Path]], list[str]]
 
 
 def speedup(own: Classify, model: Classify, files: list[Path], at_once: int, model_at_once: int, seconds: float) -> float:
-    """The two take turns. The model gets as much time as the other, and so fewer of the images."""
+    """The two take turns. The model's time varies less, so it gets only a share of the other's."""
     used = [0.0, 0.0]
     images = [0, 0]
     queues: list[list[Path]] = [[], []]
@@ -41,7 +42,7 @@ def speedup(own: Classify, model: Classify, files: list[Path], at_once: int, mod
     own(files[:at_once])
     while images[0] < len(files) or used[0] < seconds:
         run(0, own, max(at_once, 32))
-        while used[1] < used[0]:
+        while used[1] < MODEL_SHARE * used[0]:
             run(1, model, model_at_once)
     return used[1] / images[1] / (used[0] / images[0])
 

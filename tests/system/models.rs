@@ -134,6 +134,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             white: None,
             whole: None,
             via_input: false,
+            detected: Vec::new(),
             padded: None,
             rules: Default::default(),
             whole_files: case % 4 < 2,

@@ -31,7 +31,7 @@ def convert(model: str, side_max: str) -> bytes:
 def as_onnx(model: str) -> bytes:
     import unchanged
 
-    return unchanged.converted(model)
+    return unchanged.converted(model, json.loads((FOLDER / "prompts").read_bytes()))
 
 
 def describe(folder: str) -> bytes:

@@ -9,7 +9,7 @@ import io
 import json
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,7 @@ import numpy as np
 import onnx
 import onnxruntime
 import preprocessing
+import prompts
 import torch
 from net_sources import Refused
 from to_onnx import OPSET
@@ -55,9 +56,13 @@ class Wrapped(torch.nn.Module):  # type: ignore[misc]
         return self.run(*inputs)
 
 
-def converted(model: str) -> bytes:
-    """`model` is a folder or a name on the Hub."""
+def converted(model: str, texts: Sequence[list[str]] = ()) -> bytes:
+    """`model` is a folder or a name on the Hub. `texts` has the prompts for each class, if it is to be their classifier."""
     config = hub_nets.config_of(model)
+    if texts:
+        of_texts = prompts.Classifier(model, list(texts)).eval()
+        stated = preparation(model, "") | {"kind": "classifier"}
+        return exported(Wrapped(of_texts, lambda pictures: (of_texts(pictures),), "logits").eval(), stated, config["vision_config"]) + entry(stated)
     if reason := task_of(config).get("refused"):
         raise Refused(reason)
     stated = described(model)

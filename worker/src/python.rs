@@ -14,7 +14,7 @@ macro_rules! sources {
     ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../export/", $name)))),*] };
 }
 
-const SOURCES: [(&str, &[u8]); 14] = sources!(
+const SOURCES: [(&str, &[u8]); 15] = sources!(
     "drop_in.py",
     "drop_in_time.py",
     "export_net.py",
@@ -23,6 +23,7 @@ const SOURCES: [(&str, &[u8]); 14] = sources!(
     "model_input.py",
     "net_sources.py",
     "preprocessing.py",
+    "prompts.py",
     "quantise.py",
     "run.py",
     "scores.py",
@@ -44,9 +45,10 @@ pub fn convert(model: &Path, side_max: u16) -> anyhow::Result<Vec<u8>> {
     )
 }
 
-/// An ONNX file of a model on the Hub or in a folder. Its metadata says what the model's files say.
-pub(crate) fn as_onnx(model: &Path) -> anyhow::Result<Vec<u8>> {
-    run("as_onnx", &[model], &[])
+/// An ONNX file of a model on the Hub or in a folder. Its metadata says what the model's files say. With prompts for each of some
+/// classes, it is a classifier of those.
+pub(crate) fn as_onnx(model: &Path, prompts: &[Vec<String>]) -> anyhow::Result<Vec<u8>> {
+    run("as_onnx", &[model], &[("prompts", &serde_json::to_vec(prompts)?)])
 }
 
 /// That metadata alone, to be appended to an ONNX file.

@@ -25,7 +25,7 @@ use imgcalc_shared::task::{
 
 pub use checkpoints::{Cadence, tidy};
 pub use imgcalc_shared::attempt::Progress;
-pub use model::{drop_in, pairs};
+pub use model::{drop_in, pairs, student_values};
 
 /// What does a task.
 enum Stage<'a> {
@@ -49,13 +49,14 @@ fn stage_of(task: &Task) -> Stage<'_> {
             | ModelStep::Faster(
                 FasterStep::Teach(_)
                 | FasterStep::TeachScaled(_)
+                | FasterStep::Record
                 | FasterStep::Price { .. }
                 | FasterStep::Measure { .. }
                 | FasterStep::Lighten { .. }
                 | FasterStep::Compare { .. }
                 | FasterStep::Time { .. },
             ) => Stage::Model(task),
-            ModelStep::Faster(FasterStep::Export { .. }) => Stage::Trainer,
+            ModelStep::Faster(FasterStep::See(_) | FasterStep::Export { .. }) => Stage::Trainer,
         },
         Task::ProfileAccess(_)
         | Task::ProfileAlternating(_)

@@ -16,6 +16,7 @@ pub mod copy;
 pub mod data_dir;
 pub mod dry_run;
 pub mod earlier_class;
+pub mod earlier_students;
 pub mod first_weights;
 pub mod label_table;
 pub mod lead;

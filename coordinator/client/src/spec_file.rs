@@ -38,8 +38,12 @@ pub fn read(path: &Path) -> anyhow::Result<SpecFile> {
 /// Parses and checks a spec. Paths in it are relative to `folder`.
 pub fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
     let mut spec = Spec::parse(text(bytes)?)?;
-    if let Some(table) = spec.faster.as_mut().and_then(|faster| faster.labels.as_mut()) {
-        *table = folder.join(&table);
+    for file in spec
+        .faster
+        .iter_mut()
+        .flat_map(|faster| faster.labels.iter_mut().chain(&mut faster.earlier))
+    {
+        *file = folder.join(&file);
     }
     let base = arguments::base(&spec.base, folder);
     let base = base.map_err(|why| FieldError::new("base", format!("{:?}", spec.base), why.to_string()))?;
@@ -120,6 +124,14 @@ pub fn surroundings(
             faster
                 .scripts
                 .push(find(file, "faster.pretrained", name, nets::script_by_name)?);
+        }
+        for name in &spec.weights {
+            faster
+                .weights
+                .push(find(file, "faster.weights", name, nets::weights_by_name)?);
+        }
+        if let Some(path) = &spec.earlier {
+            faster.earlier = crate::earlier_students::read(path)?.map(|record| record.earlier);
         }
         if let Some(table) = &spec.labels {
             faster.labels = tokio::task::block_in_place(|| {

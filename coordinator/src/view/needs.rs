@@ -133,7 +133,12 @@ pub fn build_needs(id: &BuildId, build: &Build) -> BuildNeeds {
                 .faster()
                 .iter()
                 .flat_map(|faster| &faster.students)
-                .map(|student| script(&student.net)),
+                .flat_map(|student| {
+                    [
+                        script(&student.net),
+                        student.weights.as_ref().map(|file| file.digest),
+                    ]
+                }),
         )
         .flatten()
         .collect(),

@@ -8,6 +8,7 @@ mod layout;
 pub(crate) mod masks;
 mod numbering;
 mod open;
+pub mod prompts;
 mod samples;
 mod table;
 mod unlabelled;

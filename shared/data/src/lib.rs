@@ -39,7 +39,7 @@ pub use files::decode::decode;
 pub use files::encode::encode;
 pub use files::{baseline, decode, encode, image_file, local_files, npy};
 pub use import::import;
-pub use labels::{Form, FormRow, class_names};
+pub use labels::{Form, FormRow, class_names, prompts};
 pub use observer::{Observer, Progress};
 pub use upkeep::frames::looks_like_frames;
 pub use upkeep::inspect::{inspect, inspect_file};

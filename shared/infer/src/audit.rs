@@ -21,6 +21,7 @@ const LOGGED: [u64; 2] = [100, 1000];
 const ABANDONED_LOGGED_MIN: u64 = 16;
 /// At most this many abandoned images are made up for.
 const OWED_MAX: u64 = 100;
+const ANY_OBJECT: &str = "any object";
 
 pub struct Audit {
     package: String,
@@ -29,6 +30,8 @@ pub struct Audit {
     tally: Mutex<Tally>,
     /// By number. Whoever also needs `tally` locks that first.
     classes: Mutex<Vec<ClassTally>>,
+    /// Whether the last of those stands for any object.
+    has_objects: bool,
     alarm: OnceLock<String>,
 }
 
@@ -100,6 +103,7 @@ impl Audit {
                 effort: 1.0,
             }),
             classes: Mutex::default(),
+            has_objects: false,
             alarm: OnceLock::new(),
         }
     }
@@ -117,6 +121,23 @@ impl Audit {
         Audit {
             classes: Mutex::new(names.iter().chain(&absent).zip(0..=u16::MAX).map(class).collect()),
             ..self
+        }
+    }
+
+    /// The same for a detector. The images with any object count as a further class, which has this least recall.
+    pub fn by_object(self, names: &[String], protected: &[(u16, f64)], recall: Option<f64>) -> Audit {
+        let numbered = protected.iter().map(|(class, _)| usize::from(*class) + 1).max();
+        let unnamed = (names.len()..numbered.unwrap_or(0).max(1)).map(|class| class.to_string());
+        let names: Vec<String> = names
+            .iter()
+            .cloned()
+            .chain(unnamed)
+            .chain([ANY_OBJECT.into()])
+            .collect();
+        let any = recall.map(|recall| ((names.len() - 1) as u16, recall));
+        Audit {
+            has_objects: true,
+            ..self.by_class(&names, &[protected, any.as_slice()].concat())
         }
     }
 
@@ -175,7 +196,6 @@ impl Audit {
     }
 
     fn count(&self, difference: Difference) {
-        let [of_model, unaudited] = difference.classes;
         let tally = &mut *self.locked();
         if tally.is_alarmed {
             return;
@@ -184,6 +204,14 @@ impl Audit {
         evidence.add(difference.is_changed);
         let mut alarm = evidence.is_alarming().then(|| summary(evidence));
         let mut classes = self.classes.lock().unwrap_or_else(PoisonError::into_inner);
+        let [of_model, unaudited] = difference.classes.map(|mut own| {
+            if self.has_objects && !own.is_empty() {
+                let any = (classes.len() - 1) as u16;
+                own.retain(|&class| class < any);
+                own.push(any);
+            }
+            own
+        });
         for number in of_model {
             let Some(class) = classes.get_mut(usize::from(number)) else {
                 continue;

@@ -111,6 +111,10 @@ impl Cascade {
         if is_last || progress.trusts_students {
             progress.verdict = self.verdict(step, &prediction)?;
         }
+        let prediction = match self.teacher.as_ref().filter(|_| !is_last) {
+            Some(model) => loss::as_model(prediction, model),
+            None => prediction,
+        };
         progress.latest = Some((step, prediction));
         Ok(audited)
     }
@@ -188,6 +192,33 @@ mod tests {
             let mut alarmed = Progress::new(None);
             alarmed.distrust_students();
             assert_eq!(walk(&cascade, alarmed, shares), (vec![2], None));
+        }
+    }
+
+    #[test]
+    fn a_detector_s_student_answers_only_that_there_is_nothing() {
+        let cascade = cascade("yolo", Vec::new());
+        let nothing = Prediction::Objects(Vec::new(), Vec::new());
+        let object =
+            serde_json::from_value(json!({"class": 3, "score": 0.9, "edges": [0, 0, 1, 1]})).unwrap();
+        let two = Prediction::Objects(vec![object; 2], Vec::new());
+        for (share, next, is_lost) in [(0.1, None, true), (0.6, Some(1), false), (1.0, Some(1), false)] {
+            let said = Prediction::Probabilities(vec![share]);
+            let mut progress = Progress::<()>::new(None);
+            cascade.record(&mut progress, 0, said.clone()).unwrap();
+            assert_eq!(
+                (cascade.next(&progress), &progress.latest().unwrap().1),
+                (next, &nothing)
+            );
+
+            let mut audited = Progress::new(Some(()));
+            cascade.record(&mut audited, 0, said).unwrap();
+            let ((), difference) = cascade.record(&mut audited, 2, two.clone()).unwrap().unwrap();
+            let left = if is_lost { Vec::new() } else { vec![3] };
+            assert_eq!(
+                (difference.is_changed, difference.classes),
+                (is_lost, [vec![3], left])
+            );
         }
     }
 

@@ -39,17 +39,42 @@ pub struct Difference {
 impl Difference {
     /// From the model's prediction and another one, by the rules of the proof.
     pub fn of(both: [&Prediction; 2], model: &Model) -> Result<Difference, Error> {
-        let width = probabilities(both[0], model)?.len();
+        let width = lesson(both[0], model)?.len();
         let reader = Reader::new(model, &[]);
         let answers = both.map(|own| reader.answer(0, own));
         Ok(Difference {
             is_changed: reader.change(both, answers.each_ref()).share > 0.0,
-            classes: answers.map(|answer| model.classes_in(&answer, width).into()),
+            classes: if model.kind.detects() {
+                both.map(|own| classes::lost([own, own], model.threshold).into_keys().collect())
+            } else {
+                answers.map(|answer| model.classes_in(&answer, width).into())
+            },
         })
     }
 }
 
-/// What a student learns, and from which its confidence comes. Other kinds of answers need rules of their own.
+/// What a student learns of its model's prediction. A detector's near miss counts a little, so that the student is wary of it.
+pub fn lesson(prediction: &Prediction, model: &Model) -> Result<Vec<f32>, Error> {
+    if !model.kind.detects() {
+        return Ok(probabilities(prediction, model)?.into());
+    }
+    let share = prediction
+        .objects()
+        .first()
+        .map_or(0.0, |best| f64::from(best.score) / model.threshold);
+    Ok(vec![if share >= 1.0 { 1.0 } else { share as f32 / 2.0 }])
+}
+
+/// A student's prediction in the form of its model's.
+pub fn as_model(prediction: Prediction, model: &Model) -> Prediction {
+    if model.kind.detects() {
+        Prediction::Objects(Vec::new(), Vec::new())
+    } else {
+        prediction
+    }
+}
+
+/// Those from which a student's confidence comes.
 pub fn probabilities<'a>(prediction: &'a Prediction, model: &Model) -> Result<&'a [f32], Error> {
     prediction
         .probabilities()

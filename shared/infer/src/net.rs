@@ -38,7 +38,7 @@ pub(crate) enum Reading {
     AsPackaged,
     /// A student's logits, for classes that exclude each other.
     Softmax,
-    /// A student's logits, for labels.
+    /// A student's logits, for labels or for any object.
     Sigmoid,
 }
 
@@ -55,8 +55,8 @@ impl Reading {
     pub(crate) fn like(model: &Model) -> Result<Reading, Error> {
         match model.answer() {
             Answer::Class => Ok(Reading::Softmax),
-            Answer::Labels => Ok(Reading::Sigmoid),
-            Answer::Neighbour | Answer::Objects | Answer::Numbers | Answer::Regions | Answer::Text => {
+            Answer::Labels | Answer::Objects => Ok(Reading::Sigmoid),
+            Answer::Neighbour | Answer::Numbers | Answer::Regions | Answer::Text => {
                 Err(Error::NoProbabilities(model.kind))
             }
         }

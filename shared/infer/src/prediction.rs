@@ -5,9 +5,10 @@ use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::Package;
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Prediction {
     /// One for each class or label.
     Probabilities(Vec<f32>),
@@ -23,7 +24,7 @@ pub enum Prediction {
 }
 
 /// A class for each pixel of a segmenter's output.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClassMap {
     pub size: Size,
     /// Row by row.
@@ -132,9 +133,12 @@ impl Prediction {
 
     /// [`Prediction::undo`] for what the last net of a package has found.
     pub fn restore(&mut self, package: &Package, original: Size) {
-        let model = package.model.as_ref().filter(|_| package.reads_pixels());
-        let fit = model.map_or(package.fit, |model| Fit::Model(model.reading_files()));
-        self.undo(fit, original, package.size);
+        // Behind students, a model that finds places gets only ordinary files.
+        let reads_files = package.reads_pixels() || package.students.is_some();
+        match package.model.as_ref().filter(|_| reads_files) {
+            Some(model) => self.undo(Fit::Model(model.reading_files()), original, model.size),
+            None => self.undo(package.fit, original, package.size),
+        }
     }
 
     /// Moves objects and maps back to the image of the size `original`. Objects in the padding are dropped.

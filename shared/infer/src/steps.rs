@@ -63,7 +63,11 @@ impl Steps {
                 steps.early.push(runtime.open_student(student.as_ref(), model)?);
             }
             let audit = Audit::new(package.name.clone(), audit_share, students.changes_max);
-            steps.audit = Some(Arc::new(audit.by_class(&package.classes, &students.protected)));
+            steps.audit = Some(Arc::new(if model.kind.detects() {
+                audit.by_object(&package.classes, &students.protected, students.recall)
+            } else {
+                audit.by_class(&package.classes, &students.protected)
+            }));
             steps.cascade = Cascade::of_students(model, students);
         }
         Ok(steps)

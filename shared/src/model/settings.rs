@@ -29,6 +29,12 @@ pub struct Settings {
     pub parts: Option<Parts>,
     pub padded: Option<Size>,
     pub names: Option<Vec<String>>,
+    // The reference net's file is named after its settings, so these must not show if they are empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub detect: Vec<String>,
+    /// One or more for each class.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub prompts: Vec<Vec<String>>,
 }
 
 /// A model to add to a base.
@@ -69,6 +75,8 @@ impl Settings {
                 .padded
                 .filter(|_| self.resize.is_none() || self.resize == other.resize),
             names: self.names.or(other.names),
+            detect: self.detect,
+            prompts: self.prompts,
         }
     }
 }

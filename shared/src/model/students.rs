@@ -1,6 +1,7 @@
 //! What a student needs to answer for a model. Builds, hosts and drop-in files follow the same rules.
 
-use super::{Answer, Model};
+use super::{Answer, DetectorLoss, Kind, Model, Rules};
+use crate::digest::Digest;
 use crate::format::Size;
 
 /// The share of the students' answers about which a host usually asks the model.
@@ -45,16 +46,46 @@ pub fn is_audited_in_timing(nth: usize) -> bool {
 }
 
 impl Model {
-    /// Whether a student can answer for it.
+    /// Whether a student can answer for it. A detector's has one label, for any object, and answers only that there is none. Its
+    /// loss must then be known image by image.
     pub fn takes_students(&self) -> bool {
+        self.has_probabilities() || self.kind.detects() && self.rules.loss == DetectorLoss::Images
+    }
+
+    /// The number of a student's outputs, if the model has `width`.
+    pub fn student_outputs(&self, width: usize) -> usize {
+        if self.kind.detects() { 1 } else { width }
+    }
+
+    /// All that decides which pictures students get, and nothing else.
+    pub fn only_geometry(&self) -> Model {
+        Model {
+            digest: Digest::of(b""),
+            kind: Kind::Classifier,
+            outputs: Vec::new(),
+            bgr: false,
+            mean: [0.0; 3],
+            std: [1.0; 3],
+            threshold: 0.5,
+            detected: Vec::new(),
+            rules: Rules::default(),
+            ..self.like_formats()
+        }
+    }
+
+    /// Whether its answer follows from a probability for each class.
+    pub fn has_probabilities(&self) -> bool {
         match self.answer() {
             Answer::Class | Answer::Labels => true,
             Answer::Neighbour | Answer::Objects | Answer::Numbers | Answer::Regions | Answer::Text => false,
         }
     }
 
-    /// The class or the labels that these probabilities stand for.
+    /// The class or the labels that these probabilities stand for. A detector's student finds nothing.
     pub fn decision(&self, probabilities: &[f32]) -> Vec<u16> {
+        if self.kind.detects() {
+            return Vec::new();
+        }
         let has_labels = self.answer() == Answer::Labels;
         let least = if has_labels || self.rules.abstains {
             self.threshold
@@ -86,12 +117,15 @@ impl Model {
     }
 
     /// How far these probabilities are from another decision, from 0 to 1. That is the gap between the two most probable classes,
-    /// or the distance from the threshold.
+    /// or the distance from the threshold. For a detector's student, it is the probability that there is nothing.
     pub fn confidence(&self, probabilities: &[f32]) -> f32 {
         let threshold = self.threshold as f32;
         let distance = |share: f32| ((share - threshold) / (1.0 - threshold)).max(1.0 - share / threshold);
         if probabilities.iter().any(|share| share.is_nan()) {
             return 0.0;
+        }
+        if self.kind.detects() {
+            return 1.0 - probabilities.iter().copied().fold(0.0, f32::max);
         }
         if self.answer() == Answer::Labels {
             return probabilities.iter().copied().map(distance).fold(1.0, f32::min);

@@ -35,6 +35,9 @@ pub struct Students {
     /// Whether they get their values straight from a JPEG file's lowest frequencies, and not from its pixels.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scaled_jpeg: bool,
+    /// For a detector, the least recall of the images with any object, which can raise the alarm too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recall: Option<f64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -54,6 +57,7 @@ impl Cascade {
             deferred: self.deferred.clone(),
             protected: Vec::new(),
             scaled_jpeg: self.scaled_jpeg,
+            recall: None,
         })
     }
 }
@@ -91,8 +95,14 @@ impl Students {
         if !self.deferred.is_sorted() || !self.deferred.iter().flatten().all(is_class) {
             return Err("its deferred answers must be sorted, and consist of its classes".into());
         }
-        let is_valid = |(class, recall): &(u16, f64)| is_class(class) && *recall > 0.0 && *recall < 1.0;
-        if !self.protected.iter().all(is_valid) {
+        let is_recall = |recall: f64| recall > 0.0 && recall < 1.0;
+        let detects = model.is_some_and(|model| model.kind.detects());
+        // A detector need not name its classes.
+        let is_valid = |(class, recall): &(u16, f64)| (detects || is_class(class)) && is_recall(*recall);
+        if detects && self.takes_converted {
+            return Err("a detector with students takes no converted files".into());
+        }
+        if !self.protected.iter().all(is_valid) || !self.recall.is_none_or(is_recall) {
             return Err("it can protect only its own classes, with recalls above 0 and below 1".into());
         }
         Ok(())
@@ -108,14 +118,18 @@ impl Students {
                 files.len()
             )));
         }
-        let shape = |own: &Package| (own.size, own.channels, own.classes.len());
+        let outputs = package
+            .model
+            .as_ref()
+            .map(|model| model.student_outputs(package.classes.len()));
+        let shape = (package.size, package.channels, outputs);
         for (file, &keep) in files.iter().zip(&self.keeps) {
             let student = seal::open(file)?;
             student.check().map_err(BadPackage::Invalid)?;
             let is_plain =
                 student.model.is_none() && student.variant.finds == Truth::Classes && !student.reads_pixels();
             if !is_plain
-                || shape(&student) != shape(package)
+                || (student.size, student.channels, Some(student.classes.len())) != shape
                 || package.format.prefix(keep) != Some(student.format)
             {
                 return Err(BadPackage::Invalid(format!(

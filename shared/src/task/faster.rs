@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::speed::is_time;
 use super::{
-    BatchTimes, Changes, Compared, Conditions, Guess, Measured, ModelAnswer, Outcome, StepCost, TaskId,
+    Backbone, BatchTimes, Changes, Compared, Conditions, Guess, Lesson, Measured, ModelAnswer, Outcome,
+    StepCost, TaskId,
 };
 use crate::dataset::ObjectRef;
 use crate::format::Format;
@@ -22,6 +23,10 @@ pub enum FasterStep {
     Teach(Format),
     /// The same with the values that students get of JPEG files; see [`crate::package::Students::scaled_jpeg`].
     TeachScaled(Format),
+    /// Stores the model's predictions, for [`super::ModelTask::recorded`].
+    Record,
+    /// Stores the features of the images. The task's model is [only a geometry](Model::only_geometry), so other models share it.
+    See(Backbone),
     /// Writes the package of a trained student.
     Export {
         /// Its net.
@@ -139,38 +144,6 @@ pub struct Cascade {
     pub last: LastStep,
 }
 
-/// The outcome of [`FasterStep::Teach`]: some images with the model's answers.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Lesson {
-    /// Their number.
-    pub images: u32,
-    /// A batch of the codec.
-    pub pictures: ObjectRef,
-    /// Their probabilities.
-    pub answers: ObjectRef,
-    /// For the dataset's first images, the share of answers that survive a horizontal flip, a vertical flip, and a quarter turn.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub invariance: Option<[f64; 3]>,
-}
-
-/// What a student is trained on, in place of a dataset's images and labels.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Lessons {
-    /// To learn from.
-    pub train: Vec<Lesson>,
-    /// For its accuracy, which is the share of answers that equal the model's.
-    pub validation: Vec<Lesson>,
-    /// The number of probabilities for each image.
-    pub classes: u16,
-    /// From where a label counts; `None` if the classes exclude each other.
-    pub threshold: Option<f64>,
-    /// Empty in every planned task. Stored ledgers can hold trainings that started from the mean of these states.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mean_of: Vec<ObjectRef>,
-}
-
 /// The outcome of [`FasterStep::Lighten`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -210,12 +183,17 @@ impl FasterStep {
             CascadeStep::Last(last, _) => last.scaled_jpeg || last.float16.is_some(),
         };
         Release::V0_3.max(Release::V0_4.when(match self {
-            FasterStep::Teach(_) | FasterStep::Export { .. } | FasterStep::Time { .. } => false,
+            FasterStep::Teach(_) | FasterStep::Time { .. } => false,
+            FasterStep::Export { net, .. } => net.release() > Release::V0_3,
             FasterStep::Lighten {
                 float16, scaled_jpeg, ..
             } => *float16 || *scaled_jpeg,
             FasterStep::Compare { steps, .. } => steps.iter().any(is_new),
-            FasterStep::TeachScaled(_) | FasterStep::Price { .. } | FasterStep::Measure { .. } => true,
+            FasterStep::TeachScaled(_)
+            | FasterStep::Record
+            | FasterStep::See(_)
+            | FasterStep::Price { .. }
+            | FasterStep::Measure { .. } => true,
         }))
     }
 
@@ -227,6 +205,8 @@ impl FasterStep {
             | FasterStep::Measure { hardware, .. } => Some(hardware),
             FasterStep::Teach(_)
             | FasterStep::TeachScaled(_)
+            | FasterStep::Record
+            | FasterStep::See(_)
             | FasterStep::Export { .. }
             | FasterStep::Lighten { .. }
             | FasterStep::Compare { .. } => None,
@@ -237,9 +217,13 @@ impl FasterStep {
     pub(super) fn passes(&self) -> usize {
         let is_variant = |step: &&CascadeStep| matches!(step, CascadeStep::Last(last, format) if format.is_some() || *last != LastStep::default());
         match self {
-            FasterStep::Teach(_) | FasterStep::TeachScaled(_) | FasterStep::Lighten { .. } => 1,
+            FasterStep::Teach(_)
+            | FasterStep::TeachScaled(_)
+            | FasterStep::Record
+            | FasterStep::Lighten { .. } => 1,
             FasterStep::Compare { steps, .. } => 1 + steps.iter().filter(is_variant).count(),
-            FasterStep::Export { .. }
+            FasterStep::See(_)
+            | FasterStep::Export { .. }
             | FasterStep::Time { .. }
             | FasterStep::Price { .. }
             | FasterStep::Measure { .. } => 0,
@@ -252,7 +236,10 @@ impl FasterStep {
             (FasterStep::Teach(_) | FasterStep::TeachScaled(_), Outcome::Lesson(lesson)) => {
                 lesson.images as usize == images
             }
-            (FasterStep::Export { .. }, Outcome::Exported { .. }) => true,
+            (
+                FasterStep::Record | FasterStep::See(_) | FasterStep::Export { .. },
+                Outcome::Exported { .. },
+            ) => true,
             (FasterStep::Lighten { .. }, Outcome::Lightened(found)) => {
                 found.shrinks.is_sorted_by(|a, b| a > b)
                     && found.shrinks.iter().all(|percent| (1..100).contains(percent))
@@ -292,7 +279,9 @@ impl FasterStep {
                 answers: object(),
                 invariance: None,
             }),
-            FasterStep::Export { .. } => Outcome::Exported { file: object() },
+            FasterStep::Record | FasterStep::See(_) | FasterStep::Export { .. } => {
+                Outcome::Exported { file: object() }
+            }
             FasterStep::Lighten { int8, float16, .. } => Outcome::Lightened(Lightened {
                 int8: int8.then(object),
                 float16: float16.then(object),
@@ -386,9 +375,13 @@ impl LastStep {
 impl fmt::Display for FasterStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FasterStep::Teach(_) | FasterStep::TeachScaled(_) => f.write_str("record the model's answers"),
-            FasterStep::Export { format, .. } => write!(f, "export a student for {format}"),
+            FasterStep::Teach(_) | FasterStep::TeachScaled(_) | FasterStep::Record => {
+                f.write_str("record the model's answers")
+            }
+            FasterStep::See(backbone) => write!(f, "run the frozen {}", backbone.net.as_student()),
+            FasterStep::Export { net, .. } => write!(f, "export the {}", net.as_student()),
             FasterStep::Lighten { .. } => f.write_str("make variants of the model"),
+            FasterStep::Compare { steps, .. } if steps.len() == 1 => f.write_str("try a step"),
             FasterStep::Compare { steps, .. } => write!(f, "try {} steps", steps.len()),
             FasterStep::Time { steps, .. } | FasterStep::Price { steps, .. } => {
                 write!(f, "time {} steps", steps.len())

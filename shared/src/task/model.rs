@@ -1,7 +1,7 @@
 //! Running a model on a few original files, and on what is left of them when they are stored.
 //!
-//! Each task runs the model on the originals itself. Both answers to an image so come from the same machine, and no outputs have
-//! to be stored.
+//! A task runs the model on the originals itself. Both answers to an image so come from the same machine, and no outputs have
+//! to be stored. Only students are tried so often on the same images that the model's answers to those are recorded.
 
 use super::kind::{Facts, Kind};
 use super::{Codec, Encoding, FasterStep, Guess, Outcome, Storage, alternating};
@@ -29,6 +29,9 @@ pub struct ModelTask {
     pub images: Range<u32>,
     /// What to do with them.
     pub step: ModelStep,
+    /// Outcomes of [`FasterStep::Record`] that cover the images. The unchanged model then does not run on their originals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recorded: Vec<ObjectRef>,
 }
 
 /// What a [`ModelTask`] does.
@@ -184,7 +187,8 @@ impl ModelTask {
     }
 
     pub(super) fn release(&self) -> Release {
-        let least = self.model.release().max(Release::V0_4.when(self.is_by_class()));
+        let is_new = self.is_by_class() || !self.recorded.is_empty();
+        let least = self.model.release().max(Release::V0_4.when(is_new));
         let storages = match &self.step {
             ModelStep::Faster(step) => return least.max(step.release()),
             ModelStep::Probe(_) => &[][..],
@@ -208,7 +212,9 @@ impl ModelTask {
                 }
                 ModelStep::Compare { storages, .. } => 1 + storages.len(),
                 ModelStep::Sketch { .. } => 2,
-                ModelStep::Faster(step) => step.passes(),
+                ModelStep::Faster(step) => step
+                    .passes()
+                    .saturating_sub(usize::from(!self.recorded.is_empty())),
                 ModelStep::Time { .. } => 0,
             }
     }

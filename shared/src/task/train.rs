@@ -204,16 +204,25 @@ impl std::fmt::Display for TrainTask {
         if !self.mix.is_empty() {
             return write!(f, "train the shared net on {} formats and files", self.mix.len());
         }
-        let student = if self.lessons.is_some() {
-            "a student on "
+        if let (Some(lessons), Input::Format(format)) = (&self.lessons, self.input) {
+            let verb = if lessons.features.is_empty() {
+                "train"
+            } else {
+                "fit the head of"
+            };
+            let percent = 100 * format.keep() / format.family().block;
+            write!(
+                f,
+                "{verb} a student: the {}, at {percent} % of the model's sides",
+                self.net.as_student()
+            )?;
         } else {
-            ""
-        };
-        write!(f, "train {student}{}", self.input)?;
+            write!(f, "train {}", self.input)?;
+        }
         match (self.range, self.start) {
             (Some(EpochRange { after, until }), _) if after + 1 == until => write!(f, ", epoch {until}"),
             (Some(EpochRange { after, until }), _) => write!(f, ", epochs {} to {until}", after + 1),
-            (None, Start::Scratch) => f.write_str(" from scratch"),
+            (None, Start::Scratch) if self.lessons.is_none() => f.write_str(" from scratch"),
             (None, _) => Ok(()),
         }
     }

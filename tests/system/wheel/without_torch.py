@@ -92,7 +92,7 @@ def what_needs_nets_says_so_before_the_import() -> None:
 
 def a_model_gets_a_student_and_is_deployed() -> None:
     found = run(f"{FIND} --model model.onnx --spec-only")
-    assert [found.stderr.count(words) for words in (ON_CPU, "pretrained", "`nets`")] == [1, 1, 1], found.stderr
+    assert [found.stderr.count(words) for words in (ON_CPU, "without MobileNetV4: ", "`nets`")] == [1, 1, 0], found.stderr
     assert Path("without-torch/base/datasets").exists()
     spec = Path(found.stdout.strip())
     assert "int8" not in spec.read_text()

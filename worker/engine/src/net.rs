@@ -166,6 +166,21 @@ impl Network {
         &self.variables
     }
 
+    /// The variables that have a row for each class.
+    pub(crate) fn head(&self) -> Vec<Variable> {
+        match &self.body {
+            Body::Graph(_) => self.variables[self.variables.len().saturating_sub(2)..].into(),
+            Body::Script(script) => {
+                let names = script.head();
+                self.variables
+                    .iter()
+                    .filter(|own| names.contains(&own.name))
+                    .cloned()
+                    .collect()
+            }
+        }
+    }
+
     pub(crate) fn parameters(&self) -> u64 {
         self.fitted_variables()
             .map(|(variable, _)| variable.count())

@@ -11,11 +11,13 @@ mod sandwich;
 mod supernet;
 
 use crate::data::Feeds;
+use crate::head::{Head, pretrained};
 use crate::{Definition, EngineError, device, weights};
 pub use course::Course;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::detection::Detected;
 use imgcalc_shared::task::EpochPoint;
+use imgcalc_shared::training::Hyper;
 pub(crate) use run::Run;
 use run::checkpoint;
 pub use supernet::supernet;
@@ -171,4 +173,31 @@ pub fn train<'a>(
         observer.note(&format!("the gate selects the channels {:?}", gate.chosen()?));
     }
     run.finish(net, feeds)
+}
+
+/// Fits only the head of a pretrained net, to the outputs of [`crate::features`] for the first training images. That counts as one epoch.
+pub fn fit_head(
+    definition: &Definition,
+    hyper: &Hyper,
+    feeds: &mut Feeds,
+    weights: Option<&[u8]>,
+    features: &[impl AsRef<[u8]>],
+) -> Result<Trained, EngineError> {
+    let _frees = device::FreesMemory;
+    let mut run = Run::new(definition, hyper.into(), feeds)?;
+    if let Some(file) = weights {
+        run.network
+            .fill(&pretrained(file, definition.net(), &run.network)?)?;
+    }
+    let (head, targets) = Head::of(&run.network)
+        .zip(feeds.train.targets.as_ref())
+        .ok_or_else(|| EngineError::BadData("only the linear head of a student can be fitted".into()))?;
+    head.fit(&mut run.network, features, targets)?;
+    let (accuracy, _) = run.accuracies(&mut feeds.validation, feeds.window_bytes, 1)?;
+    run.curve.push(EpochPoint {
+        epoch: 1,
+        loss: 0.0,
+        accuracy,
+    });
+    run.finish(definition.net(), feeds)
 }

@@ -7,7 +7,8 @@ mod rules;
 mod scale;
 
 use crate::onnx_runtime;
-use anyhow::{anyhow, bail, ensure};
+use crate::stages::clocks::cpu_time;
+use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
 use imgcalc_infer::model::{Element, ImageInput};
@@ -16,10 +17,10 @@ use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::{Filter, Frame, Resize};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Answer, Kind, Model, ModelFacts, Settings, Source};
+use imgcalc_shared::model::{Answer, Kind, Model, ModelFacts, Settings, Source, outputs_of};
 use imgcalc_shared::training::Normalisation;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Instant;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -119,9 +120,16 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
         _ => {}
     }
     let picture = pattern::picture(&model)?;
-    let start = Instant::now();
+    let start = cpu_time();
     session.predict(&model, &[&picture])?;
-    let seconds = start.elapsed().as_secs_f64();
+    // The time decides which students compete, so the same command must find the same one.
+    let known = nets::model_by_name(base, &source.name).ok();
+    let known = known.filter(|known| (known.model.digest, known.model.size) == (digest, model.size));
+    let seconds = known.map_or((cpu_time() - start).as_secs_f64(), |known| known.seconds);
+    model.detected = detected(&given.detect, &model, &names, width)?;
+    if given.names.is_some() && model.answer() == Answer::Neighbour {
+        note!("warning: an embedder has no classes; --prompts makes a classifier of a CLIP or SigLIP model");
+    }
     ensure!(
         names.len() <= CLASSES_MAX && (names.is_empty() || [0, names.len()].contains(&width)),
         "it has {width} outputs, but {} names for them, from {:?} to {:?}{}",
@@ -145,6 +153,31 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
         },
         bytes,
     ))
+}
+
+/// The outputs that `--detect` names.
+fn detected(wanted: &[String], model: &Model, names: &[String], width: usize) -> anyhow::Result<Vec<u16>> {
+    ensure!(
+        wanted.is_empty() || model.kind.detects() && !model.needs_boxes(),
+        "--detect is only for detectors, and not for --loss map"
+    );
+    let output = |class: &String| {
+        let named = outputs_of(names, std::slice::from_ref(class))
+            .ok()
+            .map(|own| own[0]);
+        let number = class.trim_start_matches('#').parse().ok();
+        let count = width.max(names.len());
+        named
+            .or(number.filter(|&own: &u16| count == 0 || usize::from(own) < count))
+            .with_context(|| match names.first() {
+                Some(first) => format!("--detect: {class:?} is not one of its classes, such as {first:?}"),
+                None => format!(
+                    "--detect: {class:?} is not the number of a class, and --model-classes has not named them"
+                ),
+            })
+    };
+    let outputs: anyhow::Result<BTreeSet<u16>> = wanted.iter().map(output).collect();
+    Ok(outputs?.into_iter().collect())
 }
 
 /// The model with what is usual for its kind in place of the missing settings, and those as options.
@@ -228,6 +261,7 @@ fn completed(
         white: None,
         whole: None,
         via_input: false,
+        detected: Vec::new(),
         whole_files: false,
         padded: settings.padded,
         rules: Default::default(),

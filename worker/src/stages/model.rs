@@ -8,12 +8,14 @@ mod measure;
 pub mod pairs;
 mod price;
 mod probe;
+mod record;
 mod rows;
 mod sketch;
 mod students;
 mod variants;
 
 pub(super) use loaded::Loaded;
+pub use students::student_values;
 
 use super::{Context, Observer, stop_if_asked};
 use bench::Bench;
@@ -57,14 +59,20 @@ pub(super) fn run(
         };
         let loaded = context.model.insert(known.map_or_else(open, Ok)?);
         let put = |name: &str, bytes: Vec<u8>| attempt.put(&context.base, id, name, bytes);
+        record::recall(loaded, task)?;
         match &task.step {
+            ModelStep::Faster(FasterStep::Record) => {
+                record::record(loaded, task, &put, observer).map(|file| Outcome::Exported { file })
+            }
             ModelStep::Faster(FasterStep::Teach(format)) => {
                 students::teach(loaded, task, *format, false, &put, observer).map(Outcome::Lesson)
             }
             ModelStep::Faster(FasterStep::TeachScaled(format)) => {
                 students::teach(loaded, task, *format, true, &put, observer).map(Outcome::Lesson)
             }
-            ModelStep::Faster(FasterStep::Export { .. }) => Err(super::not_a_trainer().into()),
+            ModelStep::Faster(FasterStep::See(_) | FasterStep::Export { .. }) => {
+                Err(super::not_a_trainer().into())
+            }
             ModelStep::Faster(FasterStep::Lighten {
                 int8,
                 float16,

@@ -234,6 +234,17 @@ fn run_once(
             let file = attempt.put(&context.base, id, "student", bytes)?;
             Ok(Outcome::Exported { file })
         }
+        Task::Model(
+            task @ ModelTask {
+                step: ModelStep::Faster(FasterStep::See(backbone)),
+                ..
+            },
+        ) => {
+            imgcalc_engine::set_threads(context.threads.into());
+            let bytes = student::features(&context.base, task, backbone).map_err(failure_of)?;
+            let file = attempt.put(&context.base, id, "features", bytes)?;
+            Ok(Outcome::Exported { file })
+        }
         Task::ProfileAlternating(task) => alternating::run(
             &context.base,
             task,

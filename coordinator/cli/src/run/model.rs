@@ -3,7 +3,7 @@
 use crate::run::worker_program;
 use anyhow::{Context, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use imgcalc_data::class_names;
+use imgcalc_data::{class_names, prompts};
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::fit::{Filter, Frame};
 use imgcalc_shared::format::Size;
@@ -47,6 +47,14 @@ pub(crate) struct ModelArgs {
     /// The classes in the order of the outputs: names with commas between them, or a file of lines, JSON, YAML or CSV.
     #[arg(long, value_name = "NAMES", help_heading = HEADING)]
     model_classes: Option<String>,
+    /// Makes a classifier of a CLIP or SigLIP model: a text for each class, or one file of them.
+    ///
+    /// The file has a prompt on each line, or the columns `name` and `prompt`, or is JSON or YAML that gives each name one prompt or several.
+    #[arg(long, value_name = "TEXT", num_args = 1.., help_heading = HEADING)]
+    prompts: Vec<String>,
+    /// The only classes whose objects count, for a detector, with commas between them [default: all].
+    #[arg(long, value_name = "CLASSES", value_delimiter = ',', help_heading = HEADING)]
+    detect: Vec<String>,
     /// The score from which an object, a label or a classifier's answer counts [default: 0.5; for Ultralytics' detectors, 0.25; for a
     /// classifier, none].
     #[arg(long, value_name = "SCORE", value_parser = imgcalc_client::units::parse_share, help_heading = HEADING)]
@@ -77,6 +85,20 @@ impl ModelArgs {
             }
     }
 
+    fn prompted(&self) -> anyhow::Result<prompts::Classes> {
+        let file = match &self.prompts[..] {
+            [] => return Ok(Vec::new()),
+            [only] => imgcalc_program::arguments::local(only)
+                .ok()
+                .filter(|file| file.exists() || !only.contains(' ') && only.contains(['.', '/'])),
+            _ => None,
+        };
+        match file {
+            Some(file) => prompts::read(&file).with_context(|| printable_path(&file)),
+            None => prompts::of_list(&self.prompts),
+        }
+    }
+
     /// Adds a model to a base, and says how it is run.
     pub(crate) fn add(
         &self,
@@ -85,7 +107,10 @@ impl ModelArgs {
         base: &str,
         name: &str,
     ) -> anyhow::Result<ModelFacts> {
+        let (prompted, prompts): (Vec<_>, Vec<_>) = self.prompted().context("--prompts")?.into_iter().unzip();
         let settings = Settings {
+            detect: self.detect.clone(),
+            prompts,
             kind: self.kind,
             output: self.model_output.clone(),
             size,
@@ -108,7 +133,8 @@ impl ModelArgs {
                 .as_deref()
                 .map(names)
                 .transpose()
-                .context("--model-classes")?,
+                .context("--model-classes")?
+                .or((!prompted.is_empty()).then_some(prompted)),
         };
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(
@@ -147,10 +173,10 @@ impl ModelArgs {
 /// Says before a search for speed what `deploy --drop-in` will not be able to do.
 pub(crate) fn say_drop_in_limits(facts: &ModelFacts) {
     let model = &facts.model;
-    if !model.takes_students() {
+    if !model.has_probabilities() {
         if model.answer() != Answer::Neighbour {
             note!(
-                "a drop-in file of this kind of model can gain only from int8 or float16; smaller pictures and scaled decoding need the predictor or the host"
+                "a drop-in file of this kind of model can gain only from int8 or float16; smaller pictures, scaled decoding and skipping empty images need the predictor or the host"
             );
         }
     } else if let Some(why) = model.drop_in_obstacle() {

@@ -1,9 +1,9 @@
 //! The answer of a search for a faster model, its table of labels, and the commands that act on it.
 
-use imgcalc_client::label_table;
 use imgcalc_client::lead::faster::about_labels;
 use imgcalc_client::lead::{Summary, reading};
 use imgcalc_client::target::Target;
+use imgcalc_client::{earlier_students, label_table};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::confirm::faster::{Proved, Speedup};
 use imgcalc_planning::explore::Answer;
@@ -27,6 +27,9 @@ pub(super) fn print(
 ) -> anyhow::Result<()> {
     let id = &view.id;
     let flag = target.flag();
+    if let Err(why) = block_in_place(|| earlier_students::keep(&target.data_dir.0, &view.build, found)) {
+        note!("warning: the students were not noted for a later search: {why:#}");
+    }
     let mut advice = about_labels(found);
     let table = label_table::path(&target.data_dir.0, &view.build.name);
     if advice.is_some()

@@ -39,7 +39,14 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
     if let (done, known @ 1..) = plan.progress(Stage::Confirm)
         && known == tasks
     {
-        return format!("confirmation {done}/{known}");
+        return match &plan.findings.best_so_far {
+            Some(best) if best.speedup > 1.0 => format!(
+                "confirmation {done}/{known}; best so far about {:.1}× as fast, with {}",
+                best.speedup,
+                best.students.join(" and then ")
+            ),
+            Some(_) | None => format!("confirmation {done}/{known}"),
+        };
     }
     let compared = match plan.findings.compared.len() {
         0 => String::new(),

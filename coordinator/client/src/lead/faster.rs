@@ -26,8 +26,14 @@ pub(super) fn lead(found: &Speedup) -> Summary {
         [found.learning_images, found.choice_images].map(|images| grouped(images.into()));
     let learned = if found.students.is_empty() {
         String::new()
-    } else {
+    } else if !found.has_earlier_students {
         format!("Students learned the model's answers to {learning} images. ")
+    } else if found.learning_images == 0 {
+        "The students of the earlier search still pay on images that are new to them, so nothing was trained. ".into()
+    } else {
+        format!(
+            "The students of the earlier search gained clearly less on the new images, so they learned on from {learning} images. "
+        )
     };
     Summary {
         confirmed: true,
@@ -181,6 +187,19 @@ fn gain(found: &Speedup, best: &Proved) -> String {
         ),
     ];
     lines.splice(1..1, found.measured.iter().map(|own| about_times(own, false)));
+    lines.extend(
+        found
+            .search_seconds
+            .zip(found.repaid_after())
+            .map(|(seconds, images)| {
+                let unit = 10_f64.powf((images.log10().floor() - 1.0).max(0.0));
+                format!(
+                    "The search took {} of its workers' time, and has paid for itself after about {} images.",
+                    units::duration(seconds),
+                    grouped(((images / unit).ceil() * unit) as u64)
+                )
+            }),
+    );
     lines.extend(best.classes.iter().map(classes::measured));
     lines.extend(classes::deferred(&best.deferred));
     lines.extend(obstacle(found));

@@ -91,7 +91,7 @@ fn about_classes(found: &Confirmation, model: &ModelFindings) -> String {
         .map(|(one, own)| format!("A cheaper choice, {}, {}.", one.name, classes::objection(own)));
     let probabilities = model
         .model
-        .takes_students()
+        .has_probabilities()
         .then(|| classes::PROBABILITIES.into());
     [proved, rejected, probabilities]
         .into_iter()

@@ -8,7 +8,10 @@ impl Build {
     pub fn keep_students_of<'a>(&mut self, mut stored: impl Iterator<Item = &'a Build>) {
         let search = |build: &Build| {
             let setup = build.model.as_ref()?;
-            let faster = setup.faster.as_ref().filter(|faster| faster.batch.is_none())?;
+            let faster = setup
+                .faster
+                .as_ref()
+                .filter(|faster| faster.batch.is_none() && faster.earlier.is_none())?;
             Some((
                 build.name.clone(),
                 build.dataset,

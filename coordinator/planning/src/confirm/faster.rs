@@ -1,17 +1,19 @@
 //! The search for a faster model. Students answer in its place when they are confident, and the rest goes to a variant of the model.
 //!
 //! ```text
-//! images for learning ─▶ lessons ─▶ students by time ─▶ the best of each bucket ─┐
-//!                                   the model in int8, and on smaller pictures ──┼▶ one cascade ─▶ falling thresholds ─▶ timed
-//!                                   a format for converted files ────────────────┘  choosing     unseen images
+//! images for learning ─▶ lessons ─▶ rounds of training ─▶ the most useful students ─┐
+//!                                   the model in int8, and on smaller pictures ─────┼▶ one cascade ─▶ falling thresholds ─▶ timed
+//!                                   a format for converted files ───────────────────┘  choosing     unseen images
 //! ```
 
+pub(crate) mod estimate;
 pub(crate) mod price;
 pub(crate) mod proof;
 pub(crate) mod sample;
 
 use super::cascade::WORTHWHILE;
 use super::recall::{ClassCheck, Protection, Recall};
+use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Cascade, LastStep, Measured, ModelAnswer};
@@ -19,7 +21,15 @@ use imgcalc_shared::training::{Net, Normalisation};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// Students are divided into so many buckets of inference time. The best of each uses its whole budget.
+/// The legs of a training. Each ends at this share of a student's budget, and at most so many students take part in it.
+pub(crate) const LEGS: [(f64, usize); 3] = [(0.0625, usize::MAX), (0.25, 4), (1.0, 2)];
+/// An epoch also augments its images, and ends with a score.
+const EPOCH_OVERHEAD: f64 = 1.2;
+/// At a higher rate, a pretrained net forgets what its head was fitted to.
+const TUNING_RATE: f64 = 5e-5;
+/// Small nets learn at this multiple of their rate, because their legs are short.
+const SMALL_RATE_FACTOR: f64 = 2.0;
+/// In builds from before version 0.4.0, students are divided into so many buckets of inference time. The best of each uses its whole budget.
 pub(crate) const BUCKETS: usize = 4;
 /// The others stop after this share of theirs.
 pub(crate) const TRIAL_SHARE: f64 = 0.125;
@@ -46,10 +56,13 @@ pub struct Faster {
     /// The number of images that the user has at once, unless it is the usual one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<u32>,
-    /// Whether JPEG files are read at a smaller scale, times are CPU times of whole batches, and the result is timed. Builds from
-    /// before version 0.4.0 do without. Not part of a build's identity.
+    /// Whether JPEG files are read at a smaller scale, times are CPU times of whole batches, students learn in rounds, and the
+    /// result is timed. Builds from before version 0.4.0 do without. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_measured: bool,
+    /// If the students are those of an earlier search, its [`Earlier::speedup`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<f64>,
 }
 
 /// A net, the size of its pictures, and its recipe.
@@ -60,6 +73,27 @@ pub struct Student {
     pub keep: u16,
     pub normalisation: Normalisation,
     pub learning_rate: f64,
+    /// What it starts from, unless that is a script's own weights or random ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weights: Option<ObjectRef>,
+}
+
+/// The students that a search has ended with. A search on further images tries them first.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Earlier {
+    /// With their trained weights.
+    pub students: Vec<Student>,
+    /// An estimate for their best cascade that does not depend on the user's limits.
+    pub speedup: f64,
+}
+
+/// An estimate while the search runs.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BestSoFar {
+    pub speedup: f64,
+    /// Their names, in order.
+    pub students: Vec<String>,
 }
 
 /// The answer. The field names are part of the public interface.
@@ -67,7 +101,7 @@ pub struct Student {
 pub struct Speedup {
     /// The fastest cascade that holds; `None` if none pays.
     pub best: Option<Proved>,
-    /// The same without smaller pictures, if `best` has them.
+    /// The same without smaller pictures and without a detector's students, if `best` has any of these.
     pub at_full_size: Option<Proved>,
     /// The model's time for a source file, and the bytes of that.
     pub model_us: f64,
@@ -113,6 +147,14 @@ pub struct Speedup {
     /// those of the steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured: Option<Measurements>,
+    /// What all its tasks have taken, in the unit of those times: seconds of one thread, or of a GPU.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub search_seconds: Option<f64>,
+    /// Whether its students come from an earlier search. They have learned on unless `learning_images` is 0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_earlier_students: bool,
+    #[serde(skip)]
+    pub taught: Option<Earlier>,
 }
 
 /// A cascade in the predictor.
@@ -125,8 +167,8 @@ pub struct Measurements {
     pub single: Timed,
     /// `None` unless converting holds.
     pub converted: Option<Timed>,
-    /// The tested images on which to time a drop-in file, with `batch` at once and one at a time.
-    pub drop_in_images: [Range<u32>; 2],
+    /// With `batch` at once, and one at a time.
+    pub drop_in: [DropInTiming; 2],
     /// The number of images that the model's file demands in each run, if that is several.
     pub fixed_batch: Option<u32>,
     /// Whether other work has disturbed any time on a GPU, also one that chose the steps or the students' epochs.
@@ -140,6 +182,16 @@ pub struct Timed {
     pub limit: Limit,
     /// The tested images that it ran on.
     pub images: Range<u32>,
+}
+
+/// How to time a drop-in file.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DropInTiming {
+    pub at_once: u32,
+    /// Some of the tested ones.
+    pub images: Range<u32>,
+    /// What the last step takes more on average than on these, as a share of the unchanged model's time. It may be negative.
+    pub missing: f64,
 }
 
 /// What takes most of a cascade's time.
@@ -235,32 +287,63 @@ impl Faster {
         self.batch.unwrap_or(Faster::USUAL_BATCH)
     }
 
+    /// The epochs on so many images that fit into a student's budget, if it takes this long to learn from one.
+    pub(crate) fn epochs_within(&self, step_us: f64, images: u32) -> u32 {
+        (1e6 * self.seconds / (EPOCH_OVERHEAD * step_us * f64::from(images))) as u32
+    }
+
     /// The most time that all trainings take together.
     pub fn training_seconds(&self) -> f64 {
+        if self.is_measured {
+            let shares =
+                (0..LEGS.len()).map(|leg| leg_share(leg) * self.students.len().min(LEGS[leg].1) as f64);
+            return self.seconds * shares.sum::<f64>();
+        }
         let buckets = self.students.len().min(BUCKETS) as f64;
         self.seconds * (self.students.len() as f64 * TRIAL_SHARE + buckets * (1.0 + TRANSFER_SHARE))
     }
 }
 
+/// The share of a student's budget that one of [`LEGS`] takes.
+pub(crate) fn leg_share(leg: usize) -> f64 {
+    let before = leg.checked_sub(1).map_or(0.0, |before| LEGS[before].0);
+    LEGS.get(leg).map_or(0.0, |(end, _)| end - before)
+}
+
 impl Student {
-    pub(crate) fn name(&self, Size { height, width }: Size) -> String {
-        let net = if let Net::Plain { width } = self.net {
-            format!("small net of width {width}")
+    /// Whether it is not pretrained.
+    pub(crate) fn is_small(&self) -> bool {
+        matches!(self.net, Net::Plain { .. })
+    }
+
+    /// Its learning rate in [`LEGS`].
+    pub(crate) fn leg_rate(&self) -> f64 {
+        if self.is_small() {
+            SMALL_RATE_FACTOR * self.learning_rate
         } else {
-            "pretrained net".into()
-        };
-        format!("{net}, {height}×{width}")
+            self.learning_rate.min(TUNING_RATE)
+        }
+    }
+
+    pub(crate) fn name(&self, Size { height, width }: Size) -> String {
+        format!("{}, {height}×{width}", self.net.as_student())
     }
 }
 
 impl Timed {
-    pub(crate) fn of(times: Measured, images: Range<u32>) -> Timed {
+    /// The last step's time counts as often as that step runs on average.
+    pub(crate) fn of(mut times: Measured, typical: price::Typical) -> Timed {
+        let more_us = times.last_us * (typical.last_factor - 1.0);
+        // Beside a GPU, the parts overlap, so each is only a share of the time.
+        let overlap = (times.time_us / (times.decoding_us + times.students_us + times.last_us)).min(1.0);
+        times.time_us += overlap * more_us;
+        times.last_us += more_us;
         let [(limit, _), ..] = Timed::parts_of(&times);
         Timed {
             times,
             speedup: times.speedup(),
             limit,
-            images,
+            images: typical.images,
         }
     }
 
@@ -313,10 +396,27 @@ impl Speedup {
         self.measured = Some(measured);
     }
 
+    /// The number of images after which the saved time equals that of the search.
+    pub fn repaid_after(&self) -> Option<f64> {
+        let saved_us = self.model_us - self.best.as_ref()?.on_source.time_us;
+        Some(1e6 * self.search_seconds? / saved_us).filter(|_| saved_us > 0.0)
+    }
+
     /// The fastest cascade that can have the model's own inputs and outputs, or why there is none.
     pub fn for_drop_in(&self, model: &Model) -> Result<&Proved, &'static str> {
         let mut best = self.best.as_ref().ok_or("nothing was shown to be faster")?;
-        let has_positions = !model.takes_students() && model.answer() != Answer::Neighbour;
+        if !model.detected.is_empty() {
+            return Err(
+                "the limit was proved only for the classes of --detect, but a drop-in file would find all",
+            );
+        }
+        if model.kind.detects() && !best.cascade.students.is_empty() {
+            best = self
+                .at_full_size
+                .as_ref()
+                .ok_or("the gain comes from skipping empty images, and a detector's file cannot skip any")?;
+        }
+        let has_positions = !model.has_probabilities() && model.answer() != Answer::Neighbour;
         if has_positions && best.cascade.last.shrink.is_some() {
             best = self.at_full_size.as_ref().ok_or("the gain comes from smaller pictures, which change the size or the scale of this model's outputs")?;
         }

@@ -188,6 +188,11 @@ impl ModelSetup {
         self.first_tested.saturating_sub(choice_images).min(LEARNED_MAX)
     }
 
+    /// See [`Model::student_outputs`].
+    pub fn student_outputs(&self) -> u16 {
+        self.model.student_outputs(self.width as usize) as u16
+    }
+
     /// The images in a task that runs the model this often on each. A task takes seconds, or minutes for a large model on a CPU.
     pub fn images_per_task(&self, passes: usize) -> u32 {
         let Size { height, width } = self.model.size;

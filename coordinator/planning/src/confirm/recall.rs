@@ -92,6 +92,8 @@ pub(crate) struct ClassRule {
     classes: Vec<Pool>,
     proofs: Vec<Pool>,
     rare: Pool,
+    /// See [`imgcalc_shared::model::Model::detected`].
+    detected: Vec<u16>,
     /// That of each image, or none.
     groups: Vec<u32>,
     groups_count_once: bool,
@@ -257,6 +259,7 @@ impl ClassRule {
             proofs: [others].into_iter().chain(named).collect(),
             rare: Pool::joined(Scope::All, usual, classes.iter().filter(is_rare)),
             classes,
+            detected: setup.model.detected.clone(),
             groups: groups.into(),
             groups_count_once: request.groups_count_once(),
         })
@@ -268,7 +271,9 @@ impl ClassRule {
         for (class, pool) in (0..=u16::MAX).zip(&self.classes) {
             if self.measured(pool, &[], Z).holds {
                 protected.push((class, pool.recall));
-            } else if let Scope::Class(name) = &pool.scope {
+            } else if let Scope::Class(name) = &pool.scope
+                && (self.detected.is_empty() || self.detected.contains(&class))
+            {
                 unprotected.push((pool.images.len(), name.clone()));
             }
         }

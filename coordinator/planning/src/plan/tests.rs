@@ -11,6 +11,7 @@ mod nets;
 mod recall;
 mod recall_simulation;
 mod refine;
+mod rounds;
 mod scaling;
 mod sensitivity;
 mod speed;

@@ -2,7 +2,7 @@
 
 use crate::build::Build;
 use crate::confirm::Confirm;
-use crate::confirm::faster::{TRANSFER_SHARE, TRIAL_SHARE};
+use crate::confirm::faster::{TRANSFER_SHARE, TRIAL_SHARE, leg_share};
 use crate::confirm::model::{PROBED_IMAGES, SCREENED_IMAGES};
 use imgcalc_shared::task::{Codec, Input, ModelStep, Task};
 
@@ -25,6 +25,11 @@ impl Work {
     pub fn of(build: &Build, task: &Task) -> Work {
         let epochs = task.cost(build.size);
         match task {
+            // A leg's number is its seed.
+            Task::Train(task) if let Some(faster) = build.faster().filter(|own| own.is_measured) => {
+                let seconds = leg_share(task.hyper.seed as usize) * faster.seconds;
+                Work::of_passes(build, seconds / faster.model_seconds, 0.0)
+            }
             Task::Train(task) if let Some(faster) = build.faster() => {
                 let learned = build
                     .model
@@ -107,7 +112,7 @@ impl Work {
         let taught = build
             .model
             .as_ref()
-            .filter(|setup| setup.model.takes_students())
+            .filter(|setup| setup.faster.as_ref().is_some_and(|own| !own.students.is_empty()))
             .map_or(0, |setup| setup.first_tested);
         f64::from(taught)
             + 4.0 * f64::from(request.search_images.total())

@@ -86,19 +86,18 @@ pub(super) fn parse(text: &str, folder: Option<PathBuf>) -> anyhow::Result<SpecF
         text
     };
     let file = spec_file::parse(text.as_bytes(), &folder)?;
-    // Errors about the table would show a visitor the lines of any file here.
-    if let Some(table) = file
-        .spec
-        .faster
-        .as_ref()
-        .and_then(|faster| faster.labels.as_ref())
-    {
-        return Err(FieldError::new(
-            "faster.labels",
-            format!("{table:?}"),
-            "the server reads no table; leave it out, or use `imgcalc submit`",
-        )
-        .into());
+    // Errors about these files would show a visitor the lines of any file here.
+    if let Some(faster) = &file.spec.faster {
+        for (field, path) in [
+            ("faster.labels", &faster.labels),
+            ("faster.earlier", &faster.earlier),
+        ] {
+            if let Some(path) = path {
+                let allowed =
+                    "the server reads no table or other file; leave it out, or use `imgcalc submit`";
+                return Err(FieldError::new(field, format!("{path:?}"), allowed).into());
+            }
+        }
     }
     Ok(file)
 }

@@ -113,11 +113,22 @@ impl Plan {
             // Row groups that were written for another split must not be continued.
             listing = Digest::of_value(&(listing, &splits));
         }
+        let parts = Part::ALL.map(|part| if source.has(part) { part } else { Part::Main });
+        if !options.learned.is_empty() {
+            let is_new = |split: usize, index: u32| {
+                !options
+                    .learned
+                    .contains(&source.candidate(parts[split], index).name)
+            };
+            splits[0].sort_by_cached_key(|&index| is_new(0, index));
+            (1..splits.len()).for_each(|split| splits[split].retain(|&index| is_new(split, index)));
+            listing = Digest::of_value(&(listing, &splits));
+        }
         let (warnings, more): (Vec<Note>, Vec<Note>) =
             near_duplicates.notes(source).into_iter().partition(is_warning);
         Ok(Plan {
             splits,
-            parts: Part::ALL.map(|part| if source.has(part) { part } else { Part::Main }),
+            parts,
             spare,
             listing,
             has_groups: !source.groups.is_empty() || !near_duplicates.groups.is_empty(),

@@ -4,6 +4,7 @@ use super::split::Split;
 use imgcalc_shared::dataset::{Manifest, UNLABELLED};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
@@ -45,6 +46,8 @@ pub struct Options {
     /// Whether the source's splits stay all the same, even without labels. The last split then shares no image, copy or group
     /// with the source's other splits.
     pub keeps_splits: bool,
+    /// The names of images that a net has learned from. They come first among the training images, and are left out of other splits.
+    pub learned: BTreeSet<String>,
     /// Whether the folders of training images are ignored, so that those of the other splits decide what the classes are.
     pub ignores_training_folders: bool,
     /// The dataset that the images are appended to; see [`Options::appending_to`].

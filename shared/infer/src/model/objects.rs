@@ -98,7 +98,7 @@ fn candidates(
     let score_min = model.score_min();
     let mut found = Vec::new();
     let mut add = |(class, score): (u16, f32), edges: [f32; 4], rest: &[f32]| {
-        if f64::from(score) >= score_min {
+        if f64::from(score) >= score_min && (model.detected.is_empty() || model.detected.contains(&class)) {
             let object = Detection {
                 class,
                 score,

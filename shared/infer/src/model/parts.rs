@@ -2,13 +2,14 @@
 
 use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
 use imgcalc_shared::format::Size;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// The spread of a key point, as a share of its object's side. COCO's are from 0.05 to 0.21.
 const POINT_SPREAD: f32 = 0.1;
 
 /// What a model says about an object besides its box.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Part {
     /// Key points, or the corners of a turned box: x and y as shares of the image, and a score.
     pub points: Vec<[f32; 3]>,
@@ -17,7 +18,7 @@ pub struct Part {
     size: Size,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Shape {
     /// Runs of pixels, which are numbered row by row.
     Mask(Vec<Range<usize>>),

@@ -55,11 +55,22 @@ impl Input {
                     },
                 })
             }
-            Representation::Picture(normalisation) => {
-                let channels = usize::from(shape.channels);
-                Input::picture(&expected(normalisation, channels), blocks, shape, device)
-            }
+            Representation::Picture(normalisation) => Input::normalised(normalisation, blocks, shape, device),
         }
+    }
+
+    pub(crate) fn normalised(
+        normalisation: &Normalisation,
+        blocks: Blocks,
+        shape: InputShape,
+        device: Device,
+    ) -> Result<Self, EngineError> {
+        Input::picture(
+            &expected(normalisation, shape.channels.into()),
+            blocks,
+            shape,
+            device,
+        )
     }
 
     /// `expected` holds the per-channel mean and standard deviation that the net was trained with.

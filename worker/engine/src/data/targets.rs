@@ -12,6 +12,8 @@ pub struct Targets {
     probabilities: Tensor,
     /// From where a label counts; `None` if the classes exclude each other.
     threshold: Option<f64>,
+    /// Whether the net learns them as it is evaluated: with its running statistics, and without dropout.
+    pub keeps_statistics: bool,
 }
 
 impl Targets {
@@ -22,6 +24,7 @@ impl Targets {
         Ok(Targets {
             probabilities,
             threshold,
+            keeps_statistics: false,
         })
     }
 
@@ -34,6 +37,12 @@ impl Targets {
             }
             None => logits.f_cross_entropy_loss::<&Tensor>(&wanted, None, Reduction::Mean, -100, 0.0)?,
         })
+    }
+
+    /// The same as a sum over images and labels.
+    pub(crate) fn summed_loss(&self, logits: &Tensor, indices: &Tensor) -> Result<Tensor, EngineError> {
+        let terms = self.threshold.map_or(indices.numel(), |_| logits.numel());
+        Ok(self.loss(logits, indices)?.f_mul_scalar(terms as f64)?)
     }
 
     /// How many of these images get the model's answer.
@@ -59,7 +68,7 @@ impl Clone for Targets {
     fn clone(&self) -> Targets {
         Targets {
             probabilities: self.probabilities.shallow_clone(),
-            threshold: self.threshold,
+            ..*self
         }
     }
 }

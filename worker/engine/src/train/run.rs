@@ -249,7 +249,7 @@ impl<'a> Run<'a> {
     }
 
     /// Top-1 and top-5 accuracy of the net after this epoch.
-    fn accuracies(
+    pub(super) fn accuracies(
         &self,
         feed: &mut Feed,
         window_bytes: u64,

@@ -125,7 +125,7 @@ impl Steps<'_> {
     fn reach(&self, batch: Option<&Batch<'_>>, files: &[Bytes]) -> Result<usize, HttpError> {
         let package = &self.last.package;
         let students = &self.students.nets;
-        if let Some(batch) = batch
+        if let Some(batch) = batch.filter(|_| !package.answer().has_places())
             && let Err(why) = planes::check(batch, package)
         {
             let step = students
@@ -188,7 +188,11 @@ impl Steps<'_> {
         for Pending { image, progress } in images {
             let (step, prediction) = progress.latest().expect("some step has seen each image");
             let is_final = self.students.cascade.next(&progress).is_none();
-            predictions.push(prediction.clone());
+            let mut prediction = prediction.clone();
+            if let Some(size) = image.size() {
+                prediction.restore(&self.last.package, size);
+            }
+            predictions.push(prediction);
             left.sure.push(is_final);
             if is_final {
                 self.net(*step).counts.answers.fetch_add(1, Relaxed);

@@ -65,6 +65,7 @@ pub fn described(kind: Kind, takes_converted: bool) -> Package {
         threshold: 0.5,
         whole: None,
         via_input: false,
+        detected: Vec::new(),
         whole_files: true,
         white: None,
         padded: None,
@@ -77,6 +78,7 @@ pub fn described(kind: Kind, takes_converted: bool) -> Package {
         fit: Fit::Model(model.storing()),
         model: Some(model),
         students: Some(Students {
+            recall: None,
             keeps: vec![1, 2],
             threshold: 0.6,
             changes_max: 0.01,

@@ -70,11 +70,16 @@ impl Stated {
 /// The file, and a digest of what it was made from. What the base has under this name from the same origin is not converted again.
 pub(super) fn load(base: &Base, source: &Source) -> anyhow::Result<(Bytes, Digest)> {
     let place = &source.place;
+    let prompts = &source.settings.prompts;
     let is_file = place.exists()
         || place
             .extension()
             .is_some_and(|end| end.eq_ignore_ascii_case("onnx"));
     if !place.is_dir() && (is_file || !place.to_str().is_some_and(hub::is_model)) {
+        ensure!(
+            prompts.is_empty(),
+            "--prompts needs the folder or the name on the Hub of a CLIP or SigLIP model, which has its tokenizer; an ONNX file does not"
+        );
         return Ok((read(place)?.into(), Digest::of(b"")));
     }
     let files = std::fs::read_dir(place).into_iter().flatten().flatten();
@@ -88,7 +93,10 @@ pub(super) fn load(base: &Base, source: &Source) -> anyhow::Result<(Bytes, Diges
         printable_path(place)
     );
     stamps.sort();
-    let origin = Digest::of(format!("{place:?} {stamps:?}").as_bytes());
+    let mut origin = Digest::of(format!("{place:?} {stamps:?}").as_bytes());
+    if !prompts.is_empty() {
+        origin = Digest::of_value(&(origin, prompts));
+    }
     if let Ok(facts) = nets::model_by_name(base, &source.name)
         && facts.origin == origin
         && let Ok(bytes) = nets::load_model(base, &facts.model.digest)
@@ -99,7 +107,7 @@ pub(super) fn load(base: &Base, source: &Source) -> anyhow::Result<(Bytes, Diges
         "loading {} and converting it to ONNX, once",
         printable_path(place)
     );
-    Ok((python::as_onnx(place)?.into(), origin))
+    Ok((python::as_onnx(place, prompts)?.into(), origin))
 }
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {

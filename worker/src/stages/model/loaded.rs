@@ -41,7 +41,7 @@ pub(crate) struct Loaded {
     pub(super) variants: BTreeMap<Digest, ModelSession>,
     /// By image. Tested images are needed only once, and are not kept.
     originals: BTreeMap<u32, Arc<Original>>,
-    references: BTreeMap<u32, Prediction>,
+    pub(super) references: BTreeMap<u32, Prediction>,
     coders: BTreeMap<Storage, Arc<Coder>>,
 }
 
@@ -167,7 +167,7 @@ impl Loaded {
     }
 
     /// The predictions for these originals.
-    fn references(
+    pub(super) fn references(
         &mut self,
         images: Range<u32>,
         originals: &[Arc<Original>],

@@ -128,9 +128,10 @@ fn open(
         keeps: vec![largest.keep()],
         threshold: 0.0,
         changes_max: 0.5,
-        takes_converted: true,
+        takes_converted: !task.model.kind.detects(),
         deferred: Vec::new(),
         protected: Vec::new(),
+        recall: None,
         scaled_jpeg: matches!(steps[0], CascadeStep::ScaledStudent(_)),
     });
     // Without students, the format means nothing.

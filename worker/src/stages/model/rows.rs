@@ -111,7 +111,7 @@ pub(super) fn each(
                                 .confidences
                                 .push(model.confidence(loss::probabilities(own, model)?).clamp(0.0, 1.0));
                         }
-                        all
+                        all.into_iter().map(|own| loss::as_model(own, model)).collect()
                     }
                 });
             }

@@ -1,7 +1,10 @@
 //! Records the lessons that a student is trained on.
 
+use bytes::Bytes;
 use imgcalc_codec::{Picture, Transform, batch};
-use imgcalc_data::dataset::load_originals;
+use imgcalc_data::Base;
+use imgcalc_data::dataset::{load_manifest, load_originals};
+use imgcalc_data::files::for_model::Original;
 use imgcalc_infer::loss::{self, Reader};
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::format::{Format, Size};
@@ -35,7 +38,11 @@ pub(super) fn teach(
         |loaded, part, originals| {
             stop_if_asked(observer)?;
             let inputs: Vec<&Picture> = originals.iter().map(|original| &original.input).collect();
-            let predictions = loaded.predict(inputs.iter().copied())?;
+            let predictions = if task.recorded.is_empty() {
+                loaded.predict(inputs.iter().copied())?
+            } else {
+                loaded.references(part.clone(), &originals)?
+            };
             let files = if is_scaled {
                 load_originals(&loaded.base, &loaded.manifest, part.clone())?
             } else {
@@ -49,7 +56,7 @@ pub(super) fn teach(
             for (original, own) in originals.iter().zip(&predictions) {
                 let of_pixels = || transform.values(original.in_format(), format);
                 values.push(scaled.next().flatten().map_or_else(of_pixels, Ok)?);
-                probabilities.extend(loss::probabilities(own, model)?);
+                probabilities.extend(loss::lesson(own, model)?);
             }
             if part.start == 0 {
                 invariance = Some(invariance_of(loaded, model, &inputs, &predictions)?);
@@ -64,6 +71,20 @@ pub(super) fn teach(
         answers: put("answers", probabilities::seal(&probabilities))?,
         invariance,
     })
+}
+
+/// The values of the task's images in a format, as students get them of the original files.
+pub fn student_values(base: &Base, task: &ModelTask, format: Format) -> anyhow::Result<Vec<Vec<i16>>> {
+    let model = &*task.model;
+    let files = load_originals(base, &load_manifest(base, &task.dataset)?, task.images.clone())?;
+    let values = |file: &Bytes| match scaled_values(file, model, format) {
+        Some(values) => Ok(values),
+        None => {
+            let mut transform = Transform::new(format.family(), model.stored_size(), model.channels)?;
+            Ok(transform.values(Original::decode(file, model)?.in_format(), format)?)
+        }
+    };
+    files.par_iter().map(values).collect()
 }
 
 /// See [`Lesson::invariance`]. Only squares are turned.

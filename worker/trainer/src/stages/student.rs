@@ -1,15 +1,17 @@
-//! Writes the package of a trained student.
+//! Runs the backbone of a pretrained student, and writes the package of a trained one.
 
 use super::definition;
-use imgcalc_data::Base;
+use imgcalc_codec::place;
+use imgcalc_data::{Base, nets};
 use imgcalc_engine::{Planes, Predictor};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::{Package, Variant};
-use imgcalc_shared::task::{Failure, ModelTask, TaskId};
+use imgcalc_shared::task::{Backbone, Failure, ModelTask, TaskId};
 use imgcalc_shared::training::Net;
 use imgcalc_worker::python;
+use imgcalc_worker::stages::student_values;
 
 /// The description of a student. The package of its model names the classes, and states the accuracy.
 pub(super) fn package(task: &ModelTask, classes: u16, training: TaskId, format: Format) -> Package {
@@ -54,4 +56,34 @@ pub(super) fn export(
         None => predictor.body(package, net)?,
     };
     Ok(predictor.package(package, net, &body)?)
+}
+
+/// The features of the task's images.
+pub(super) fn features(base: &Base, task: &ModelTask, backbone: &Backbone) -> anyhow::Result<Vec<u8>> {
+    let format = backbone.format;
+    let package = package(task, 1, TaskId(task.dataset), format);
+    let shape = package.shape();
+    let mut planes = vec![0; task.images.len() * shape.values()];
+    for (values, out) in student_values(base, task, format)?
+        .iter()
+        .zip(planes.chunks_mut(shape.values()))
+    {
+        place(
+            values,
+            format.family(),
+            package.size,
+            shape.channels,
+            format.keep(),
+            out,
+        )?;
+    }
+    let weights = backbone
+        .weights
+        .map(|digest| nets::load_weights(base, &digest))
+        .transpose()?;
+    let definition = definition::of(base, &backbone.net)?;
+    let features = Planes::new(&planes, shape, format.into()).and_then(|planes| {
+        imgcalc_engine::features(&definition, weights.as_deref(), &backbone.normalisation, &planes)
+    });
+    Ok(features.map_err(Failure::from)?)
 }

@@ -53,7 +53,26 @@ pub(super) fn run(
     let net = context.definition(net)?;
     let is_large = context.images.is_large();
     let first = || first_weights(&context.base, start, attempt);
+    // A net whose head is not one linear layer has no features, and is trained as a whole.
+    let features = task.lessons.iter().flat_map(|lessons| &lessons.features);
+    let features = features
+        .filter(|file| file.bytes > 0)
+        .map(|file| context.base.get_verified(file));
+    let features: Vec<Bytes> = features.collect::<Result<_, _>>()?;
     let trained = with_fitting_batch(hyper, &mut context.images, &mut watch, |hyper, watch| {
+        if !features.is_empty() {
+            let weights = match first()? {
+                First::Scratch => None,
+                First::Weights(bytes) | First::File(bytes) | First::State(bytes) => Some(bytes),
+            };
+            return Ok(imgcalc_engine::fit_head(
+                &net,
+                hyper,
+                &mut feeds,
+                weights.as_deref(),
+                &features,
+            )?);
+        }
         let devices = companions::useful(context.devices, feeds.train.len().min(hyper.batch_size as usize));
         let mut train = |team: Option<&Team>| {
             let course = Course {

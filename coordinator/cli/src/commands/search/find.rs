@@ -161,7 +161,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     }
     // A student that cannot be had is refused before the training.
     let table = trains_reference
-        .then(|| block_in_place(|| arguments.faster_table(true, data_dir)))
+        .then(|| block_in_place(|| arguments.faster_table(None, data_dir)))
         .transpose()?;
     let builds = async {
         let first = arguments.build(spec, target).await?;

@@ -24,6 +24,15 @@ pub(crate) struct Usage {
     pub(crate) decoders: Option<u16>,
 }
 
+/// A run of tested images on which to time a cascade.
+pub(crate) struct Typical {
+    pub(crate) images: Range<u32>,
+    /// How many times as much work as on these the last step has on average. That is far from 1 only if it hardly ever runs.
+    pub(crate) last_factor: f64,
+    /// The same difference, as a share of the unchanged model's time.
+    pub(crate) missing: f64,
+}
+
 impl Usage {
     #[cfg(test)]
     pub(crate) const SINGLE: Usage = Usage {
@@ -93,7 +102,7 @@ impl Sample {
         path: Path,
         at_once: usize,
         bytes: f64,
-    ) -> Range<u32> {
+    ) -> Typical {
         let usage = Usage {
             at_once,
             ..self.usage
@@ -104,11 +113,12 @@ impl Sample {
         answering.sort_unstable();
         let has_audit = path != Path::Pixels;
         let audited = if has_audit { AUDIT_SHARE } else { 0.0 };
-        let mean_us = self.priced(cascade, path, usage, |step, net| {
+        let usual = |step: usize, net: &BatchTimes| {
             let unsure = answering.iter().filter(|(_, own)| *own >= step).count();
             let share = audited + (1.0 - audited) * unsure as f64 / answering.len() as f64;
             (share, net.mean_us(at_once, share))
-        });
+        };
+        let mean_us = self.priced(cascade, path, usage, usual);
         let last = self.last_cost(cascade);
         let budget_us = TIMED_US.max(TIMED_RUNS * (last.later_us + last.net.us(1)));
         let most = self
@@ -123,21 +133,21 @@ impl Sample {
         } else {
             most - most % at_once
         });
-        let error = |&start: &usize| {
-            let window = &answering[start..start + length];
-            let own_us = self.priced(cascade, path, usage, |step, net| {
-                let reaches =
-                    |at: &usize| window[at % length].1 >= step || has_audit && is_audited_in_timing(*at);
-                let counts = (0..length)
-                    .step_by(at_once)
-                    .map(|first| (first..first + at_once).filter(reaches).count());
-                let (images, us) = counts.fold((0, 0.0), |(images, us), count| {
-                    (images + count, us + net.us(count))
-                });
-                let all = length.next_multiple_of(at_once) as f64;
-                (images as f64 / all, us / all)
+        let load = |start: usize, step: usize, net: &BatchTimes| {
+            let reaches = |at: &usize| {
+                answering[start + at % length].1 >= step || has_audit && is_audited_in_timing(*at)
+            };
+            let counts = (0..length)
+                .step_by(at_once)
+                .map(|first| (first..first + at_once).filter(reaches).count());
+            let (images, us) = counts.fold((0, 0.0), |(images, us), count| {
+                (images + count, us + net.us(count))
             });
-            (own_us - mean_us).abs()
+            let all = length.next_multiple_of(at_once) as f64;
+            (images as f64 / all, us / all)
+        };
+        let error = |&start: &usize| {
+            (self.priced(cascade, path, usage, |step, net| load(start, step, net)) - mean_us).abs()
         };
         let starts = answering.len() - length + 1;
         let errors = (0..starts)
@@ -146,6 +156,13 @@ impl Sample {
         let start = errors
             .min_by(|a, b| a.0.total_cmp(&b.0))
             .map_or(0, |(_, start)| start);
-        answering[start].0..answering[start].0 + length as u32
+        let step = cascade.students.len();
+        let (_, own_us) = load(start, step, &last.net);
+        let (_, usual_us) = usual(step, &last.net);
+        Typical {
+            missing: (usual_us - own_us) / self.lasts[0].cost.net.mean_us(at_once, 1.0).max(f64::EPSILON),
+            images: answering[start].0..answering[start].0 + length as u32,
+            last_factor: if own_us > 0.0 { usual_us / own_us } else { 1.0 },
+        }
     }
 }

@@ -17,7 +17,7 @@ use crate::confirm::cascade::{NET_WORTHWHILE, WORTHWHILE};
 use crate::confirm::paired::{Paired, Z, shared_z};
 use crate::confirm::recall::{ClassCheck, Recall};
 
-const STUDENTS_MAX: usize = 3;
+pub(super) const STUDENTS_MAX: usize = 3;
 /// Safer variants of the model than the chosen one are tested first, up to this share of the allowed risk. They remain if it fails.
 const FALLBACK_SHARE: f64 = 0.4;
 /// The sequence ends at this multiple of the allowed risk.

@@ -1,8 +1,10 @@
 //! The confirmation of a model: the same ladders and tests, with a run of the model in place of every training.
 
+mod buckets;
 mod choice;
 mod faster;
 mod measure;
+mod rounds;
 mod runs;
 mod silence;
 mod speedup;

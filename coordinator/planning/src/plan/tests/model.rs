@@ -3,7 +3,7 @@
 use crate::build::Build;
 use crate::confirm::result::{Confirmation, Decision, Winner, compare};
 use crate::plan::{Ended, Readiness, plan};
-use crate::spec::{DatasetFacts, SourceFacts, Spec, Surroundings};
+use crate::spec::{DatasetFacts, FasterFacts, SourceFacts, Spec, Surroundings};
 use imgcalc_shared::dataset::{ObjectRef, Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
@@ -22,6 +22,16 @@ pub(super) fn resolved_with(
     classes: &[&str],
     change: impl Fn(&mut Model),
 ) -> Result<Build, String> {
+    resolved_in(more, images, classes, change, FasterFacts::default())
+}
+
+pub(super) fn resolved_in(
+    more: &str,
+    images: u32,
+    classes: &[&str],
+    change: impl Fn(&mut Model),
+    faster: FasterFacts,
+) -> Result<Build, String> {
     let size = Size::square(32);
     let digest = Digest::of(b"");
     let mut model = Model {
@@ -38,6 +48,7 @@ pub(super) fn resolved_with(
         white: None,
         whole: None,
         via_input: false,
+        detected: Vec::new(),
         whole_files: false,
         padded: None,
         rules: Default::default(),
@@ -68,7 +79,7 @@ pub(super) fn resolved_with(
             has_avif: true,
         },
         hardware: "any".into(),
-        faster: Default::default(),
+        faster,
         script: None,
         weights: None,
         model: Some(ModelFacts {

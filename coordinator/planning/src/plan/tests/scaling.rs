@@ -76,13 +76,14 @@ fn trials_fill_the_pool_unless_the_spec_fixes_their_number() {
 }
 
 #[test]
-fn a_large_pool_tries_rates_in_advance_and_finds_the_same_students() {
-    let build = resolved(
+fn in_a_stored_build_a_large_pool_tries_rates_in_advance_and_finds_the_same_students() {
+    let mut build = resolved(
         "[faster]\nint8 = false\nepochs = 4\nplain = [[4, 8], [5, 8], [6, 8], [7, 8], [8, 8]]",
         6000,
         &["x"],
     )
     .unwrap();
+    build.model.as_mut().unwrap().faster.as_mut().unwrap().is_measured = false;
     let [narrow, wide] = [1, 64].map(|workers| {
         crate::plan::rehearse(&build.clone().on_workers(workers), &|| false)
             .unwrap()

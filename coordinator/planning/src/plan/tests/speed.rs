@@ -154,21 +154,35 @@ const STUDENT: &str = "small net of width 4, 8×8";
 
 #[test]
 fn the_headline_is_what_was_measured_and_a_cascade_that_then_gains_nothing_is_withdrawn() {
-    let found = CPU.search(32);
+    assert_eq!(CPU.search(32).measured.unwrap().converted, None);
+    let found = Device {
+        decoding: 100.0,
+        ..CPU
+    }
+    .search(32);
     let best = found.best.as_ref().unwrap();
     let measured = found.measured.as_ref().unwrap();
     assert!(found.expected > 8.0 && best.cascade.scaled_jpeg && !measured.is_disturbed);
+    // The audit of the timing takes only images that are unsure anyway, so the model's 20 µs count as 21.8.
+    let rounded = |speedup: f64| (1e4 * 400.0 / speedup).round() / 1e4;
     assert_eq!(
-        [found.model_us, best.on_source.speedup, measured.single.speedup],
-        [400.0, 4.0, 2.0]
+        [
+            found.model_us,
+            rounded(best.on_source.speedup),
+            rounded(measured.single.speedup)
+        ],
+        [400.0, 101.8, 201.8]
     );
     assert_eq!(
         [measured.on_source.limit, measured.single.limit],
         [Limit::Students, Limit::Decoding]
     );
     assert_eq!(
-        (best.converted.as_ref().unwrap().speedup, best.pays_to_convert()),
-        (5.0, false)
+        (
+            rounded(best.converted.as_ref().unwrap().speedup),
+            best.pays_to_convert()
+        ),
+        (81.8, false)
     );
 
     let found = Device { speedup: 1.05, ..CPU }.search(32);
@@ -258,7 +272,6 @@ fn students_must_hold_both_with_scaled_and_with_full_decoding() {
 
 #[test]
 fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_an_unsure_image() {
-    // The audit would put an image into calls that have no unsure one, and so make a run of images with too few of those look typical.
     let device = Device {
         sizes: &[32],
         image: 2000.0,
@@ -269,8 +282,7 @@ fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_a
             .wrapping_mul(2_654_435_761)
             .rotate_left(13)
             .wrapping_mul(40_503)
-            % 100
-            == 0
+            .is_multiple_of(100)
     };
     let (plan, _) = run_with(
         &device.build(32),
@@ -289,13 +301,13 @@ fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_a
     );
     let found = plan.findings.faster.unwrap();
     let usual = 1.0 - (1.0 - found.best.unwrap().steps[1].answers).powi(32);
-    let [images, _] = found.measured.unwrap().drop_in_images;
-    let calls: Vec<u32> = images.collect();
-    let unsure = calls
-        .chunks(32)
-        .filter(|call| call.iter().copied().any(is_unsure));
-    let expected = usual * calls.len() as f64 / 32.0;
-    assert!(expected > 3.0 && (unsure.count() as f64 - expected).abs() <= 0.5);
+    let [timing, _] = found.measured.unwrap().drop_in;
+    let images: Vec<u32> = timing.images.collect();
+    let calls = images.chunks(32);
+    let unsure = calls.clone().filter(|call| call.iter().copied().any(is_unsure));
+    let share = unsure.count() as f64 / calls.len() as f64;
+    assert!(usual > 0.1 && timing.missing != 0.0);
+    assert!((share + timing.missing - usual).abs() < 1e-9);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::{DatasetFacts, Surroundings};
 use crate::build::Build;
 use crate::confirm::model::{CHOICE_IMAGES_MAX, DEAD_ZONE, FACTORS, ModelSetup, Store};
+use crate::spec::faster::FasterSpec;
 use crate::spec::{SpaceSpec, Spec, default_net};
 use imgcalc_shared::dataset::{SIDE_MAX, Subset, Truth, UNLABELLED};
 use imgcalc_shared::field::{FieldError, ensure};
@@ -46,7 +47,7 @@ impl Spec {
             &named,
             allowed,
         )?;
-        let mut setup = setup(facts, dataset, self.store, self.faster.is_some());
+        let mut setup = setup(facts, dataset, self.store, self.faster.as_ref());
         let mut choice_images = dataset.splits.train.min(CHOICE_IMAGES_MAX);
         if let Some(spec) = &self.faster {
             ensure(
@@ -156,7 +157,13 @@ pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, 
     }
 }
 
-fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>, is_for_speed: bool) -> ModelSetup {
+fn setup(
+    facts: &ModelFacts,
+    dataset: &DatasetFacts,
+    store: Option<Store>,
+    faster: Option<&FasterSpec>,
+) -> ModelSetup {
+    let is_for_speed = faster.is_some();
     let classes = &dataset.source.class_names;
     let outputs = if *classes == [UNLABELLED] || dataset.truth != Truth::Classes && !facts.model.needs_boxes()
     {
@@ -175,7 +182,7 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>, is_fo
             .size
             .filter(|_| !(is_for_speed && facts.model.resize.frame.is_fixed())),
     );
-    model.via_input = is_for_speed && model.takes_students() && model.whole.is_some();
+    model.via_input = faster.is_some_and(|spec| spec.has_students(&model)) && model.whole.is_some();
     let are_whole_anyway = model.whole.is_some() && !model.resize.frame.stretches();
     model.whole_files = store != Some(Store::Input) && !are_whole_anyway;
     ModelSetup {

@@ -178,7 +178,9 @@ class Host:
 
     def _load(self, model: str) -> None:
         package = self._ask("GET", _path(model))["package"]
-        keeps = sorted({*package.get("students", {}).get("keeps", []), _imgcalc.Format(package["format"]).keep})
+        # A detector's students run in the host, on whole files.
+        early = [] if _finds_objects(package) else package.get("students", {}).get("keeps", [])
+        keeps = sorted({*early, _imgcalc.Format(package["format"]).keep})
         first = package.get("first")
         while first and first["keep"] < keeps[0]:
             try:
@@ -260,7 +262,7 @@ class Host:
             is_last = diagonals.stop == _imgcalc.Format(package["format"]).keep
             files = values.files() if is_last else [values.batch(diagonals.start, diagonals.stop, self._place[0] not in _LOCAL)]
             outputs = ("labels", "probabilities", "sure") if _has_labels(package) else ("class", "confidence", "sure")
-            return self._infer(files, end, parameters, margin, outputs)
+            return self._infer(files, end, parameters, margin, () if _finds_objects(package) else outputs)
         part = _imgcalc.Format(package["format"]).prefix(diagonals.stop)
         return self._infer([_imgcalc.encode_batch(values, part, *_shape(package), diagonals.start)], end, parameters, margin)
 
@@ -359,6 +361,10 @@ def _pixels(images: list, at: int, package: dict[str, Any]) -> np.ndarray:
         return as_pixels(image, *_shape(package), fit)
     except _imgcalc.DataError as error:
         raise _imgcalc.DataError(f"image {at} cannot be used: {error}") from None
+
+
+def _finds_objects(package: dict[str, Any]) -> bool:
+    return bool(package.get("variant", {}).get("finds", "classes") != "classes")
 
 
 def _has_labels(package: dict[str, Any]) -> bool:

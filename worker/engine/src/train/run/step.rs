@@ -72,7 +72,11 @@ impl Run<'_> {
                 0 => "dropout".into(),
                 _ => format!("dropout from image {first}"),
             };
-            self.network.forward(&input, Pass::Train(&mut random(&dropout)))?
+            if self.targets.as_ref().is_some_and(|own| own.keeps_statistics) {
+                self.network.forward(&input, Pass::Evaluate)?
+            } else {
+                self.network.forward(&input, Pass::Train(&mut random(&dropout)))?
+            }
         };
         let logits = logits.f_to_kind(Kind::Float)?;
         let smoothing = self.course.hyper.label_smoothing;

@@ -71,7 +71,9 @@ pub(in crate::stages) fn feeds(
                 counts,
             )
         };
-        feed.targets = Some(Targets::new(&probabilities, lessons.classes, lessons.threshold)?);
+        let mut targets = Targets::new(&probabilities, lessons.classes, lessons.threshold)?;
+        targets.keeps_statistics = lessons.keeps_statistics;
+        feed.targets = Some(targets);
         Ok(feed)
     };
     let feeds = Feeds {

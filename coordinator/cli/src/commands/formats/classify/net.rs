@@ -58,7 +58,12 @@ impl Net {
     pub(super) async fn of(mut client: Client, name: String, prefetches: bool) -> anyhow::Result<Net> {
         let package = package_of(&mut client, name).await?;
         let mut keeps = vec![0, package.format.keep()];
-        if let Some(students) = &package.students {
+        // A detector's students run in the host, on whole files.
+        if let Some(students) = package
+            .students
+            .as_ref()
+            .filter(|_| !package.answer().has_places())
+        {
             keeps.splice(1..1, students.keeps.iter().copied());
             keeps.dedup();
         }

@@ -6,13 +6,12 @@ use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::local_files;
 use imgcalc_planning::confirm::cascade::WORTHWHILE;
-use imgcalc_planning::confirm::faster::{Faster, Speedup};
+use imgcalc_planning::confirm::faster::{DropInTiming, Faster, Speedup};
 use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::profile::class_has_gpu;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::ops::Range;
 use std::path::Path;
 
 use super::Args;
@@ -63,16 +62,29 @@ pub(super) fn deploy(
     let is_for_gpu = class_has_gpu(&found.hardware);
     let folder = tempfile::tempdir().context("cannot create a folder in TMPDIR")?;
     let draft = folder.path().join("drop-in.onnx");
+    let timings = timings(setup, found);
     let options = [
         ("base", build.base.clone()),
         (
             "build",
             serde_json::to_string(&(build.dataset, model, &own.cascade))?,
         ),
-        ("timed", serde_json::to_string(&timed(setup, found))?),
+        (
+            "timed",
+            serde_json::to_string(&Vec::from_iter(
+                timings.iter().map(|one| (one.at_once, &one.images)),
+            ))?,
+        ),
         ("gpu", is_for_gpu.to_string()),
     ];
-    let times: Option<Times> = worker_program::ask("drop-in", options, &draft)?;
+    let mut times: Option<Times> = worker_program::ask("drop-in", options, &draft)?;
+    let rows = times.iter_mut().flat_map(|times| &mut times.rows);
+    for (row, timing) in rows.zip(&timings).filter(|_| found.best.as_ref() == Some(own)) {
+        // The two are measured apart, so an excess might otherwise leave less than nothing.
+        let more_us = (timing.missing * row.model.net_us).max(-row.drop_in.net_us / 2.0);
+        row.drop_in.time_us += more_us;
+        row.drop_in.net_us += more_us;
+    }
     let bytes = std::fs::read(draft)?;
     local_files::write_keeping(out, &bytes)?;
     let mut own_steps = own.steps.clone();
@@ -93,7 +105,9 @@ pub(super) fn deploy(
         .chain(times.iter().map(|times| ("timed", times.method())));
     origin(view, setup, found, own).print(arguments.output, value, facts)?;
     if found.best.as_ref() != Some(own) {
-        note!("smaller pictures would change the scale of its outputs, so it runs at full size");
+        note!(
+            "a drop-in file of this model can neither shrink its pictures nor skip any, so it runs on all at full size"
+        );
     }
     for row in rows.filter(|row| row.speedup() * WORTHWHILE < 1.0) {
         note!(
@@ -113,16 +127,14 @@ pub(super) fn deploy(
     Ok(())
 }
 
-/// Numbers of images at once, each with the images to time it on.
-fn timed(setup: &ModelSetup, found: &Speedup) -> Vec<(u32, Range<u32>)> {
-    let first = setup.first_tested..setup.first_tested + found.images.min(TIMED_IMAGES);
-    let mut all = match &found.measured {
-        Some(own) => [own.batch, 1]
-            .into_iter()
-            .zip(own.drop_in_images.clone())
-            .collect(),
-        None => vec![(Faster::USUAL_BATCH, first.clone()), (1, first)],
+fn timings(setup: &ModelSetup, found: &Speedup) -> Vec<DropInTiming> {
+    let on_first = |at_once: u32| DropInTiming {
+        at_once,
+        images: setup.first_tested..setup.first_tested + found.images.min(TIMED_IMAGES),
+        missing: 0.0,
     };
+    let own = found.measured.as_ref().map(|own| own.drop_in.clone());
+    let mut all = Vec::from(own.unwrap_or_else(|| [Faster::USUAL_BATCH, 1].map(on_first)));
     all.dedup();
     all
 }

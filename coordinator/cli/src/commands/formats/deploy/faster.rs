@@ -81,6 +81,11 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
                     .iter()
                     .flat_map(|own| own.protected.clone())
                     .collect(),
+                recall: best
+                    .classes
+                    .as_ref()
+                    .filter(|_| model.kind.detects())
+                    .and_then(|own| Some(own.proofs.first()?.recall)),
                 ..students
             }),
         ..model::described(build, setup, &model, cascade.format, input, tested.id)

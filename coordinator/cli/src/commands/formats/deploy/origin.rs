@@ -103,7 +103,7 @@ impl<'a> Origin<'a> {
                 "warning: all classes are unprotected, so a rare one may be lost; confirm this build with `--recall 80%` to protect them"
             );
         }
-        if model.takes_students() {
+        if model.has_probabilities() {
             note!("{}", classes::PROBABILITIES);
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! `imgcalc find --faster`: its options, and the table of the spec that they become.
 
 use super::Args;
-use super::net::{CHEAP, add_script, name_of};
+use super::net::{CHEAP, add_script, add_weights, name_of};
 use crate::run::build::Cost;
 use crate::run::worker_program::ask_with;
 use crate::show::output::Exit;
@@ -11,14 +11,21 @@ use imgcalc_data::Base;
 use imgcalc_planning::confirm::faster::Faster;
 use imgcalc_program::note;
 use imgcalc_shared::format::Size;
+use imgcalc_shared::model::ModelFacts;
+use imgcalc_shared::training::Net;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 use toml::{Table, Value};
 
-/// The largest picture that a pretrained student gets.
-const STUDENT_SIZE: Size = Size::square(128);
+/// The sides of the pictures of pretrained students. None gets larger ones than the model.
+const SIDES: [u16; 3] = [112, 160, 224];
+/// The default students, each with the least seconds that a model must take for an image to get it. They need no Python.
+const DEFAULTS: [(Net, &str, f64); 2] = [
+    (Net::MobilenetV4ConvSmall {}, CHEAP, 0.0),
+    (Net::Resnet50 {}, "timm/resnet50.a1_in1k", 0.3),
+];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct FasterArgs {
@@ -28,10 +35,10 @@ pub(super) struct FasterArgs {
     #[arg(long, conflicts_with = "store")]
     pub(super) faster: bool,
     /// A pretrained net that competes with the small students, as for `imgcalc nets add`, or `none`; may be repeated [default:
-    /// timm/mobilenetv4_conv_small.e2400_r224_in1k].
+    /// MobileNetV4, and for a slow model also ResNet-50].
     #[arg(long, value_name = "NET", requires = "faster")]
     student: Vec<String>,
-    /// The training time of each student, such as 90s [default: 4m].
+    /// The most training time for one student, such as 90s [default: 4m].
     #[arg(long, value_name = "TIME", requires = "faster", value_parser = humantime::parse_duration)]
     student_time: Option<Duration>,
     /// The number of images that you have at once, up to 4096; the steps are chosen and timed for it [default: 32].
@@ -72,32 +79,50 @@ impl FasterArgs {
             .collect()
     }
 
-    /// Adds the pretrained students to the base, and returns their names there.
-    fn add_students(&self, base: &Base) -> anyhow::Result<Vec<String>> {
-        let add = |source: &str, stderr: Stdio| -> anyhow::Result<String> {
+    /// Adds the pretrained students to the base, and names them in the table.
+    fn add_students(&self, base: &Base, model_seconds: f64, table: &mut Table) -> anyhow::Result<()> {
+        let mut scripts = Vec::new();
+        for source in self.named() {
             // As --net, the same net has other sides, and one must not replace the other.
             let name = name_of("student", source);
-            add_script(base, source, name.clone(), STUDENT_SIZE, stderr)?;
-            Ok(name)
-        };
-        if !self.student.is_empty() {
-            return self
-                .named()
-                .into_iter()
-                .map(|source| add(source, Stdio::inherit()))
-                .collect();
+            add_script(
+                base,
+                source,
+                name.clone(),
+                Size::square(SIDES[2].into()),
+                Stdio::inherit(),
+            )?;
+            scripts.push(name);
         }
-        let added = can_package("export").and_then(|()| {
-            note!("pretrained student: {CHEAP}; --student names others, or none");
-            add(CHEAP, Stdio::piped())
-        });
-        match added {
-            Err(why) if !why.is::<Exit>() => {
-                note!("going on with the small students, and without the pretrained one: {why:#}");
-                Ok(Vec::new())
+        let mut weights = Vec::new();
+        for (net, source, _) in DEFAULTS
+            .iter()
+            .filter(|(.., least)| self.student.is_empty() && model_seconds >= *least)
+        {
+            match add_weights(
+                base,
+                net,
+                source,
+                "--student names other students, or none",
+                Stdio::piped(),
+            ) {
+                Ok(_) => weights.push(name_of(net.name(), source)),
+                Err(why) if why.is::<Exit>() => return Err(why),
+                Err(why) => note!(
+                    "going on with the small students, and without {}: {why:#}",
+                    net.as_student()
+                ),
             }
-            added => Ok(vec![added?]),
         }
+        if !scripts.is_empty() || !weights.is_empty() {
+            table.insert(
+                "pretrained_sides".into(),
+                Value::from(SIDES.map(u32::from).to_vec()),
+            );
+        }
+        table.insert("pretrained".into(), scripts.into());
+        table.extend((!weights.is_empty()).then(|| ("weights".into(), weights.into())));
+        Ok(())
     }
 }
 
@@ -114,20 +139,25 @@ impl Args {
         ))?)
     }
 
-    /// The text of `[faster]`. The students that it names are then in the base.
-    pub(super) fn faster_table(&self, takes_students: bool, data_dir: &Path) -> anyhow::Result<String> {
+    /// The text of `[faster]`. The students that it names are then in the base. Without `facts`, the model is still to be trained.
+    pub(super) fn faster_table(&self, facts: Option<&ModelFacts>, data_dir: &Path) -> anyhow::Result<String> {
         let speed = &self.speed;
         let mut table = Table::new();
-        if takes_students {
-            table.insert(
-                "pretrained".into(),
-                Value::from(speed.add_students(&self.base(data_dir)?)?),
-            );
-            table.insert("labels".into(), Value::try_from(self.label_table(data_dir)?)?);
+        if facts.is_none_or(|own| own.model.takes_students()) {
+            speed.add_students(
+                &self.base(data_dir)?,
+                facts.map_or(0.0, |own| own.seconds),
+                &mut table,
+            )?;
+            if facts.is_none_or(|own| own.model.has_probabilities()) {
+                table.insert("labels".into(), Value::try_from(self.label_table(data_dir)?)?);
+            } else {
+                table.insert("skip_empty".into(), Value::from(true));
+            }
         } else {
             ensure!(
                 speed.named().is_empty() && speed.student_time.is_none(),
-                "students serve only classifiers with one or several labels; leave --student and --student-time out"
+                "students serve only classifiers, and detectors with --loss images; leave --student and --student-time out"
             );
         }
         if let Some(time) = speed.student_time {

@@ -30,8 +30,14 @@ impl Args {
         let facts = self.running.add(place, self.size, base.url(), &model)?;
         if self.speed.faster {
             crate::run::model::say_drop_in_limits(&facts);
-            let table = self.faster_table(facts.model.takes_students(), data_dir)?;
-            let dataset = self.import_for_proof(&base, &facts, data_dir)?;
+            let mut table = self.faster_table(Some(&facts), data_dir)?;
+            let (dataset, earlier) = self.import_for_proof(&base, &facts, data_dir)?;
+            if let Some(file) = earlier {
+                table += &format!(
+                    "earlier = {}\n",
+                    toml::Value::try_from(std::path::absolute(file)?)?
+                );
+            }
             return self.save_for_model(&dataset, &model, &facts, &table, data_dir);
         }
         let dataset = self.import_originals(&base, &name, &facts)?;

@@ -101,7 +101,16 @@ impl Named {
             return Ok(None);
         };
         recipe.weights = Some(name_of(net.name(), source));
-        Ok(Some(add_weights(base, net, source)?.channels))
+        Ok(Some(
+            add_weights(
+                base,
+                net,
+                source,
+                "--weights takes a file instead",
+                Stdio::inherit(),
+            )?
+            .channels,
+        ))
     }
 }
 
@@ -132,21 +141,25 @@ pub(super) fn add_script(
     worker_program::ask_with(stderr, "add-net", options, Path::new(source))
 }
 
-fn add_weights(base: &Base, net: &Net, source: &str) -> anyhow::Result<WeightsFacts> {
+/// Under the name that [`name_of`] gives. `advice` follows the note of a download.
+pub(super) fn add_weights(
+    base: &Base,
+    net: &Net,
+    source: &str,
+    advice: &str,
+    stderr: Stdio,
+) -> anyhow::Result<WeightsFacts> {
     let name = name_of(net.name(), source);
     if let Ok(facts) = nets::weights_by_name(base, &name)
         && !Path::new(source).exists()
     {
         return Ok(facts);
     }
-    note!(
-        "getting the weights {}; --weights takes a file instead",
-        printable(source)
-    );
+    note!("getting the weights {}; {advice}", printable(source));
     let options = [
         ("base", base.url().into()),
         ("name", name),
         ("net", serde_json::to_string(net)?),
     ];
-    worker_program::ask("add-weights", options, Path::new(source))
+    worker_program::ask_with(stderr, "add-weights", options, Path::new(source))
 }

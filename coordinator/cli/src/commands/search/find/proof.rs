@@ -3,27 +3,30 @@
 use super::model::{self, has_labels, say_remarks, wants_labels};
 use super::{Args, LIMIT, import};
 use anyhow::{Context, ensure};
+use imgcalc_client::earlier_students::{self, Record};
 use imgcalc_client::{label_table, units};
 use imgcalc_data::import::{Options, held_out_classes, survey};
 use imgcalc_data::{Base, dataset};
+use imgcalc_planning::confirm::model::CHOICE_IMAGES_MAX;
 use imgcalc_planning::spec::match_labels;
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::{Manifest, Splits};
 use imgcalc_shared::model::{Answer, ModelFacts, outputs_of};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 
 /// An import with labels leaves out the images that have none. It must keep this share of those before the test split.
 const LABELLED_SHARE_MIN: f64 = 0.9;
 
 impl Args {
-    /// Returns the name of the dataset.
+    /// Returns the name of the dataset, and the file with the students of an earlier search if they are tried first.
     pub(super) fn import_for_proof(
         &self,
         base: &Base,
         facts: &ModelFacts,
         data_dir: &Path,
-    ) -> anyhow::Result<String> {
+    ) -> anyhow::Result<(String, Option<PathBuf>)> {
         let takes_students = facts.model.takes_students();
         let most = if takes_students { 2 * LIMIT } else { model::LIMIT };
         let mut options = self.options_for_model(facts, self.limit.unwrap_or(most))?;
@@ -43,7 +46,29 @@ impl Args {
         let kind = if options.labels.none { "files" } else { "labelled" };
         options.name = format!("{:.48}-faster-{kind}", self.name()?);
 
-        let imported = import::with_progress(base, &options)?.imported;
+        let mut imported = import::with_progress(base, &options)?.imported;
+        let mut earlier = None;
+        let name = self.name_with_model()?;
+        if takes_students
+            && let Some((file, record)) =
+                earlier_students::choose(data_dir, &name, &facts.model, &imported.manifest.digest)?
+        {
+            match unseen_by(&record, base, &options, &imported.manifest) {
+                Ok(again) => {
+                    note!(
+                        "the students of the earlier search are tried first, and learn on only if they fail; another --name searches anew"
+                    );
+                    earlier = Some(file);
+                    if let Some(again) = again {
+                        imported = import::with_progress(base, &again)?.imported;
+                        options = again;
+                    }
+                }
+                Err(why) => note!(
+                    "the students of the earlier search cannot be used, so new ones are trained: {why:#}"
+                ),
+            }
+        }
         let manifest = &imported.manifest;
         let proof = proof_images(manifest.splits);
         let learning = manifest.splits.total() - proof;
@@ -63,7 +88,7 @@ impl Args {
             }
         );
         say_remarks(&imported);
-        if takes_students {
+        if facts.model.has_probabilities() {
             let names = dataset::load_image_names(base, manifest)?.unwrap_or_default();
             let tested = (0_u32..).zip(&names).skip(learning as usize);
             let labels =
@@ -78,8 +103,45 @@ impl Args {
                 );
             }
         }
-        Ok(options.name)
+        Ok((options.name, earlier))
     }
+}
+
+/// Prepares earlier students. If they have learned from images that would choose or test them, returns the options of an import without that.
+fn unseen_by(
+    record: &Record,
+    base: &Base,
+    options: &Options,
+    manifest: &Manifest,
+) -> anyhow::Result<Option<Options>> {
+    record.copy_weights(base)?;
+    let learned = record.learned_in(base, manifest)?;
+    let proof = proof_images(manifest.splits);
+    let first_tested = manifest.splits.total() - proof;
+    let first_chosen = first_tested - (first_tested / 4).min(CHOICE_IMAGES_MAX);
+    if learned.last().is_none_or(|&last| last < first_chosen) {
+        return Ok(None);
+    }
+    let are_new = |images: Range<u32>| 4 * learned.range(images.clone()).count() <= 3 * images.len();
+    ensure!(
+        are_new(first_tested..first_tested + proof),
+        "they have learned from most of the images for the proof"
+    );
+    let names = dataset::load_image_names(base, manifest)?.context("the images have no names")?;
+    let is_enough = first_tested as usize - learned.range(..first_tested).count()
+        >= (first_tested - first_chosen) as usize / 2;
+    ensure!(
+        is_enough,
+        "they have learned from most of the images to choose on"
+    );
+    Ok(Some(Options {
+        name: options.name.replacen("-faster-", "-unseen-", 1),
+        learned: learned
+            .iter()
+            .map(|&image| names[image as usize].clone())
+            .collect(),
+        ..options.clone()
+    }))
 }
 
 /// How the training images of a source with these splits are divided.

@@ -13,6 +13,7 @@ use super::super::{Pending, all, both};
 use super::runs::{Run, Runner};
 use super::speedup::{self, Steps};
 use super::students::{self, Trials, flat, optional};
+use super::{buckets, rounds};
 use crate::confirm::cascade::WORTHWHILE;
 use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::{Faster, TriedVariant};
@@ -23,7 +24,7 @@ const CALIBRATED: u32 = 64;
 const TIMED: u32 = 32;
 const SCREENED: u32 = 512;
 /// Those of converted files.
-const FACTORS: [u16; 3] = [6, 14, 32];
+pub(super) const FACTORS: [u16; 3] = [6, 14, 32];
 /// Without labels, a format may use up this share of the allowed loss. With them, few changes are losses.
 const FORMAT_SHARE: f64 = 0.25;
 /// Testing converted files too widens the bounds. That is done only if the allowed loss amounts to this many images.
@@ -35,11 +36,19 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     let setup = runner.setup;
     let request = runner.confirming.request;
     let chosen = setup.first_tested.saturating_sub(request.search_images.total())..setup.first_tested;
-    let converts =
-        !faster.students.is_empty() && request.lose * f64::from(request.images.total()) >= LOST_IMAGES_MIN;
     let mut left_out = Vec::new();
-    let trials = students::search(runner, faster);
+    let trials = if faster.students.is_empty() {
+        Ok(Trials::default())
+    } else if faster.is_measured {
+        rounds::search(runner, faster, &chosen)
+    } else {
+        buckets::search(runner, faster)
+    };
     let variants = variants(runner, faster, &chosen, &mut left_out);
+    let converts = !faster.students.is_empty()
+        && setup.model.has_probabilities()
+        && request.lose * f64::from(request.images.total()) >= LOST_IMAGES_MIN
+        && (!faster.is_measured || trials.as_ref().is_ok_and(|own| !own.hardly_decode));
     let format = if converts {
         screen(runner, &chosen)
     } else {
@@ -65,7 +74,7 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
             .iter()
             .map(|(last, _)| CascadeStep::Last(last.clone(), None)),
     );
-    let costs = price(runner, faster, timed.collect(), converted);
+    let costs = price(runner, faster, timed.collect(), converted, TIMED);
     let (mut choosing, (mut costs, conditions)) = both(choosing, costs)?;
     let of_variants = costs.split_off(students.len());
     let usage = Usage {
@@ -79,7 +88,7 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     let mut steps = Steps {
         format,
         files,
-        is_disturbed: conditions.is_disturbed() || conditions.decoders.is_some() && trials.is_disturbed,
+        is_disturbed: conditions.is_disturbed() || trials.is_disturbed,
         trials,
         costs,
         usage,
@@ -151,11 +160,12 @@ fn try_each_once<'a>(
 }
 
 /// The students come first, and then the model as it is.
-fn price(
+pub(super) fn price(
     runner: &mut Runner,
     faster: &Faster,
     steps: Vec<CascadeStep>,
     format: Option<Format>,
+    images: u32,
 ) -> Result<(Vec<StepCost>, Conditions), Pending> {
     let students = steps.iter().filter_map(CascadeStep::student).count();
     let hardware = runner.confirming.request.hardware.clone();
@@ -172,7 +182,7 @@ fn price(
             hardware,
         }
     };
-    match runner.for_speed(step, 0..TIMED.min(runner.setup.first_tested))? {
+    match runner.for_speed(step, 0..images.min(runner.setup.first_tested))? {
         Outcome::StepCosts { rows, conditions } => Ok((rows.clone(), *conditions)),
         Outcome::StepTimes { rows } => {
             let cost = |(at, time): (usize, &StepTime)| {
@@ -286,19 +296,15 @@ fn screen(runner: &mut Runner, chosen: &Range<u32>) -> Result<Format, Pending> {
 /// A package for each finished student. One that cannot be exported is removed.
 fn export(runner: &mut Runner, trials: &mut Trials, format: Format) -> Result<Vec<ObjectRef>, Pending> {
     let outcomes = all(trials.finished.iter().map(|trial| {
-        let step = FasterStep::Export {
-            net: trial.student.net.clone(),
-            classes: runner.setup.width as u16,
-            training: trial.task,
-            weights: trial.trained.weights.clone(),
-            format: flat(runner.setup, trial.student.keep, format.quant().factor())?,
-        };
-        optional(runner.for_speed(step, 0..0), &mut trials.left_out)
+        optional(
+            students::export(runner, trial, format.quant().factor()),
+            &mut trials.left_out,
+        )
     }))?;
     let mut files = Vec::new();
-    for (trial, outcome) in std::mem::take(&mut trials.finished).into_iter().zip(outcomes) {
-        if let Some(Outcome::Exported { file }) = outcome {
-            files.push(file.clone());
+    for (trial, file) in std::mem::take(&mut trials.finished).into_iter().zip(outcomes) {
+        if let Some(file) = file {
+            files.push(file);
             trials.finished.push(trial);
         }
     }

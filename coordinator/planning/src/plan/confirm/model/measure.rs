@@ -5,7 +5,7 @@ use imgcalc_shared::task::{FasterStep, Outcome};
 use super::super::{Pending, both};
 use super::runs::Runner;
 use crate::confirm::faster::sample::{Candidate, Path, Sample};
-use crate::confirm::faster::{Measurements, Proved, Timed};
+use crate::confirm::faster::{DropInTiming, Measurements, Proved, Timed};
 
 /// Unless the last step pads its batches, more images at once take the same time each. They would only prolong the task.
 const UNPADDED_MAX: usize = 256;
@@ -26,17 +26,17 @@ pub(super) fn measure(
         batch.min(UNPADDED_MAX)
     };
     let mut timed = |path: Path, at_once: usize| {
-        let images = tested.typical_images(candidate, path, at_once, best.on_source.bytes);
+        let typical = tested.typical_images(candidate, path, at_once, best.on_source.bytes);
         let step = FasterStep::Measure {
             cascade: best.cascade.clone().into(),
             at_once: at_once as u32,
             converted: path == Path::Converted,
             hardware: runner.confirming.request.hardware.clone(),
         };
-        let Outcome::Measured(times) = runner.for_speed(step, images.clone())? else {
+        let Outcome::Measured(times) = runner.for_speed(step, typical.images.clone())? else {
             return Err(Pending::Waits);
         };
-        Ok(Timed::of(*times, images))
+        Ok(Timed::of(*times, typical))
     };
     let on_source = timed(Path::Source, at_once);
     let single = timed(Path::Source, 1);
@@ -50,8 +50,14 @@ pub(super) fn measure(
         batch: batch as u32,
         fixed_batch: (net.is_padded && net.rows.len() == 1).then(|| net.largest() as u32),
         is_disturbed: is_disturbed || is_own_disturbed,
-        drop_in_images: [batch, 1]
-            .map(|at_once| tested.typical_images(candidate, Path::Pixels, at_once, best.on_source.bytes)),
+        drop_in: [batch, 1].map(|at_once| {
+            let typical = tested.typical_images(candidate, Path::Pixels, at_once, best.on_source.bytes);
+            DropInTiming {
+                at_once: at_once as u32,
+                images: typical.images,
+                missing: typical.missing,
+            }
+        }),
         on_source,
         single,
         converted,

@@ -61,6 +61,7 @@ impl<'a> Runner<'_, '_, 'a> {
     ) -> Result<(TaskId, &'a Outcome), Pending> {
         let build = self.confirming.draft.build;
         let task = Task::Model(ModelTask {
+            recorded: self.recorded(&step, &images)?,
             dataset: build.dataset,
             model: model.clone().into(),
             gallery: build.gallery_images(),
@@ -68,6 +69,32 @@ impl<'a> Runner<'_, '_, 'a> {
             step,
         });
         self.want(task)
+    }
+
+    /// See [`ModelTask::recorded`]. Only the images for choosing are recorded, because the others are needed once.
+    fn recorded(&mut self, step: &ModelStep, images: &Range<u32>) -> Result<Vec<ObjectRef>, Pending> {
+        let end = self.setup.first_tested;
+        let start = end.saturating_sub(self.confirming.request.search_images.total());
+        let has_rounds = self
+            .setup
+            .faster
+            .as_ref()
+            .is_some_and(|own| own.is_measured && !own.students.is_empty());
+        let runs_model = matches!(
+            step,
+            ModelStep::Faster(FasterStep::TeachScaled(_) | FasterStep::Compare { .. })
+        );
+        if !has_rounds || !runs_model || !(start..end).contains(&images.start) {
+            return Ok(Vec::new());
+        }
+        let each = self.setup.images_per_task(1);
+        let firsts = (images.start - (images.start - start) % each..images.end).step_by(each as usize);
+        all(firsts.map(|first| {
+            match self.for_speed(FasterStep::Record, first..end.min(first.saturating_add(each)))? {
+                Outcome::Exported { file } => Ok(file.clone()),
+                _ => Err(Pending::Waits),
+            }
+        }))
     }
 
     /// Plans a task that reads no columns, and takes its work off what is expected.

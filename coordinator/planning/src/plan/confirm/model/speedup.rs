@@ -14,20 +14,22 @@ use crate::confirm::binomial;
 use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::proof::{Proof, can_test_converted, sequence};
 use crate::confirm::faster::sample::{Candidate, Path, Sample, StepAnswers};
-use crate::confirm::faster::{Faster, PathFacts, Proved, Speedup, StepFacts, TriedVariant, WorstClass};
+use crate::confirm::faster::{
+    Earlier, Faster, PathFacts, Proved, Speedup, StepFacts, Student, TriedVariant, WorstClass,
+};
 use crate::confirm::recall::ClassRule;
 
 /// Students mostly differ from the model where it is unsure too. About three answers change for each that is lost, and a
 /// third of the allowed loss goes into the bound. So this multiple of it may change.
-const CHANGES_PER_LOSS: f64 = 2.0;
+pub(super) const CHANGES_PER_LOSS: f64 = 2.0;
 /// The highest limit that an audit can watch.
 const CHANGES_MAX: f64 = 0.5;
 
 /// What cascades are made of. Costs and runs list the finished students, and then `lasts`. The runs of the test may go on with
 /// the same after a full decoding, and then with `lasts` on converted files.
-pub(super) struct Steps<'a> {
+pub(super) struct Steps {
     pub(super) format: Format,
-    pub(super) trials: Trials<'a>,
+    pub(super) trials: Trials,
     /// The package of each finished student.
     pub(super) files: Vec<ObjectRef>,
     pub(super) lasts: Vec<LastStep>,
@@ -59,7 +61,7 @@ pub(super) fn of(
         Path::Source
     };
     // The table's labels play no part in the order of the tests, so it is known beforehand which images need one.
-    let takes_table = setup.outputs.is_empty() && setup.model.takes_students();
+    let takes_table = setup.outputs.is_empty() && setup.model.has_probabilities();
     let for_table = takes_table.then(|| sequence(&choice, CHANGES_PER_LOSS * request.lose, path));
     let mut disputed = for_table
         .as_ref()
@@ -87,9 +89,11 @@ pub(super) fn of(
         let speedup = best.as_ref().map_or(1.0, |best| best.on_source.speedup);
         proof.obstacle(&sequence(&choice, risk, path).candidates, speedup)
     });
-    let is_shrunk = best
-        .as_ref()
-        .is_some_and(|best| best.cascade.last.shrink.is_some());
+    let suits_drop_in = |cascade: &Candidate| {
+        steps.lasts[cascade.last].shrink.is_none()
+            && (cascade.students.is_empty() || setup.model.has_probabilities())
+    };
+    let needs_other = fastest.is_some_and(|(cascade, _)| !suits_drop_in(cascade));
     let originals = runs[0].on_originals();
     let finished = steps
         .trials
@@ -101,12 +105,24 @@ pub(super) fn of(
     let mut found = Speedup {
         best,
         measured: None,
+        search_seconds: None,
+        taught: (faster.is_measured && !steps.files.is_empty()).then(|| Earlier {
+            students: steps
+                .trials
+                .finished
+                .iter()
+                .map(|trial| Student {
+                    weights: Some(trial.weights.clone()),
+                    ..trial.student.clone()
+                })
+                .collect(),
+            speedup: steps.trials.speedup,
+        }),
+        has_earlier_students: faster.earlier.is_some(),
         obstacle,
         protection: tested.rule.as_ref().map(ClassRule::protection),
         at_full_size: proof
-            .fastest(prefers_converted, |cascade| {
-                is_shrunk && steps.lasts[cascade.last].shrink.is_none()
-            })
+            .fastest(prefers_converted, |cascade| needs_other && suits_drop_in(cascade))
             .map(proved),
         model_us: tested.time_us(&Candidate::default(), Path::Source),
         source_bytes: originals.bytes().as_file,
@@ -163,7 +179,7 @@ fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
     Some(&faster.labels[at].1)
 }
 
-impl Steps<'_> {
+impl Steps {
     fn sample(&self, runner: &Runner, faster: &Faster, runs: &[Run]) -> Sample {
         let setup = runner.setup;
         let originals = runs[0].on_originals();

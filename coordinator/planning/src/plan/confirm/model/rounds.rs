@@ -1,0 +1,328 @@
+//! The trainings of students. Time goes to those that make the fastest cascades, for as long as it raises their speed.
+//!
+//! ```text
+//! pretrained nets ─▶ features ─▶ fitted heads ─┬▶ the 4 most hopeful learn on ─▶ the 2 most hopeful learn on
+//! small nets ─▶ a sixteenth of their budget ───┘
+//! students of an earlier search ─▶ tried ─▶ only if they have become slower, they learn on in the same way
+//! ```
+//!
+//! Each leg is a whole training, whose rate falls to zero. While the rate is high, a student cannot be judged.
+
+mod judge;
+
+use std::ops::Range;
+
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::profile::class_has_gpu;
+use imgcalc_shared::task::{
+    Backbone, CascadeStep, FasterStep, LastStep, Lessons, ModelStep, Outcome, Start, StepCost, TaskId,
+};
+
+use super::super::{Pending, all, both};
+use super::runs::Runner;
+use super::students::{self, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
+use crate::confirm::faster::estimate::Estimator;
+use crate::confirm::faster::{Faster, LEGS, Student};
+use judge::Judged;
+
+/// Maximum numbers of images on which students are judged, and scored after each epoch, and to which a head is fitted.
+const JUDGED: u32 = 1024;
+const SCORED: u32 = 128;
+const FITTED: u32 = 2048;
+/// A pretrained net takes about so many times as long to learn from an image as to answer it.
+const TRAINING_FACTOR: f64 = 5.0;
+/// Wrong answers fall about with this power of the epochs, if a few are added to them.
+const LEARNING_POWER: f64 = 0.35;
+const ADDED_EPOCHS: f64 = 3.0;
+/// A cascade is outdone if it cannot hope for this share of the best one's speed.
+const HOPE_MIN: f64 = 0.8;
+/// Training ends after a leg that has raised the speed by less.
+const RAISE_MIN: f64 = 1.05;
+/// Earlier students need not learn if they keep this share of their speed-up. Chance alone takes up to a fifth.
+const KEPT_MIN: f64 = 0.75;
+/// A detector's students cannot gain enough if fewer images are empty.
+const EMPTY_MIN: f64 = 1.0 / 3.0;
+
+struct Search<'r, 'c, 'd, 'a> {
+    runner: &'r mut Runner<'c, 'd, 'a>,
+    faster: &'a Faster,
+    judged: Range<u32>,
+    /// Known once any student has been judged.
+    estimator: Option<Estimator>,
+    /// For each of [`Faster::students`], the epochs that fit into its budget; `None` for a pretrained one.
+    budgets: Vec<Option<u32>>,
+    trials: Trials,
+}
+
+pub(super) fn search<'a>(
+    runner: &mut Runner<'_, '_, 'a>,
+    faster: &'a Faster,
+    chosen: &Range<u32>,
+) -> Result<Trials, Pending> {
+    let mut search = Search {
+        runner,
+        faster,
+        judged: chosen.start..chosen.end.min(chosen.start.saturating_add(JUDGED)),
+        estimator: None,
+        budgets: Vec::new(),
+        trials: Trials::default(),
+    };
+    if search.has_few_empty_images()? {
+        return Ok(search.trials);
+    }
+    let mut students = search.earlier()?;
+    if faster
+        .earlier
+        .is_none_or(|before| search.speedup(&students) < KEPT_MIN * before)
+    {
+        students = search.learn(students)?;
+    }
+    Ok(search.end(students))
+}
+
+impl Search<'_, '_, '_, '_> {
+    fn has_few_empty_images(&mut self) -> Result<bool, Pending> {
+        let model = &self.runner.setup.model;
+        if !model.kind.detects() {
+            return Ok(false);
+        }
+        let runs = self.runner.try_steps(
+            vec![CascadeStep::Last(LastStep::default(), None)],
+            self.judged.clone(),
+        )?;
+        let answers = runs[0].answers(model);
+        let empty = answers.iter().filter(|one| one.before.is_empty()).count() as f64 / answers.len() as f64;
+        if empty < EMPTY_MIN {
+            self.trials.left_out.push(format!(
+                "students, which skip empty images: only {:.0} % of the images are empty, so none was trained. `--detect` names the classes that count",
+                100.0 * empty
+            ));
+        }
+        Ok(empty < EMPTY_MIN)
+    }
+
+    /// The students of an earlier search, as they are. Empty if there was none.
+    fn earlier(&mut self) -> Result<Vec<Judged>, Pending> {
+        let taught = self
+            .faster
+            .students
+            .iter()
+            .filter(|_| self.faster.earlier.is_some());
+        let trials = taught.filter_map(|student| {
+            let weights = student.weights.clone()?;
+            let start = Start::File(weights.digest);
+            let trial = Trial {
+                student: student.clone(),
+                task: TaskId(weights.digest),
+                weights,
+                agreement: 0.0,
+                epochs: 0,
+            };
+            Some((trial, start))
+        });
+        let students = self.judge(trials.collect(), &[])?;
+        self.report(&students);
+        Ok(students)
+    }
+
+    /// Without `students`, all of the build's begin.
+    fn learn(&mut self, mut students: Vec<Judged>) -> Result<Vec<Judged>, Pending> {
+        let faster = self.faster;
+        self.trials.images = students::learned_images(self.runner);
+        let is_new = faster.earlier.is_none();
+        let pretrained = faster.students.iter().filter(|one| is_new && !one.is_small());
+        let features = all(pretrained.map(|student| {
+            let found = self.features(student);
+            Ok(optional(found, &mut self.trials.left_out)?.map(|own| (student, own)))
+        }));
+        let lessons = students::lessons(self.runner, faster, FasterStep::TeachScaled, SCORED);
+        let budgets = all(faster.students.iter().map(|student| self.budget(student)));
+        let (features, (lessons, budgets)) = both(features, both(lessons, budgets))?;
+        self.budgets = budgets;
+        if is_new {
+            let heads = self.fit_heads(&lessons, features.into_iter().flatten());
+            self.report(heads.as_deref().unwrap_or_default());
+            let (heads, small) = both(heads, self.begin_small(&lessons))?;
+            students = [heads, small].concat();
+        }
+        for (leg, &(_, most)) in LEGS.iter().enumerate().skip(1) {
+            self.report(&students);
+            let before = self.speedup(&students);
+            let places = self.hopeful(&students, most);
+            let next = all(places.iter().map(|&at| {
+                let Judged { trial, tried, start } = &students[at];
+                let budget = self.epochs(&trial.student, Some(&tried.cost));
+                self.train(&lessons, &trial.student, *start, [trial.epochs, budget], leg)
+            }))?;
+            for own in self.judge(next.into_iter().flatten().collect(), &students)? {
+                if let Some(earlier) = students
+                    .iter_mut()
+                    .find(|other| other.trial.student == own.trial.student)
+                {
+                    let [new, old] = [&own, &*earlier].map(|one| self.speedup(std::slice::from_ref(one)));
+                    if new >= old {
+                        *earlier = own;
+                    }
+                }
+            }
+            if self.speedup(&students) < RAISE_MIN * before {
+                break;
+            }
+        }
+        Ok(students)
+    }
+
+    fn features(&mut self, student: &Student) -> Result<Vec<ObjectRef>, Pending> {
+        let setup = self.runner.setup;
+        let step = ModelStep::Faster(FasterStep::See(Backbone {
+            net: student.net.clone(),
+            weights: student.weights.as_ref().map(|file| file.digest),
+            normalisation: student.normalisation,
+            format: flat(setup, student.keep, FACTOR)?,
+        }));
+        let end = self.trials.images.min(FITTED);
+        all((0..end).step_by(LESSON_IMAGES as usize).map(|first| {
+            let images = first..end.min(first + LESSON_IMAGES);
+            match self
+                .runner
+                .outcome(&setup.model.only_geometry(), step.clone(), images)?
+            {
+                (_, Outcome::Exported { file }) => Ok(file.clone()),
+                _ => Err(Pending::Waits),
+            }
+        }))
+    }
+
+    /// See [`Search::budgets`]. A student that cannot be timed gets none.
+    fn budget(&mut self, student: &Student) -> Result<Option<u32>, Pending> {
+        if !student.is_small() {
+            return Ok(None);
+        }
+        let step = optional(
+            students::step_time(self.runner, self.faster, student),
+            &mut self.trials.left_out,
+        )?;
+        let has_gpu = class_has_gpu(&self.runner.confirming.draft.build.hardware);
+        self.trials.is_disturbed |= has_gpu && step.is_some_and(|step| step.is_doubtful());
+        Ok(Some(step.map_or(0, |step| {
+            self.faster
+                .epochs_within(step.median_us, self.trials.images)
+                .max(2)
+        })))
+    }
+
+    /// Those that fit into a student's budget of time.
+    fn epochs(&self, student: &Student, cost: Option<&StepCost>) -> u32 {
+        let at = self.faster.students.iter().position(|own| own == student);
+        let guessed = cost.map(|cost| {
+            self.faster
+                .epochs_within(TRAINING_FACTOR * cost.net.image_us(), self.trials.images)
+        });
+        at.and_then(|at| self.budgets[at]).or(guessed).unwrap_or(0)
+    }
+
+    fn fit_heads<'s>(
+        &mut self,
+        lessons: &Lessons,
+        seen: impl Iterator<Item = (&'s Student, Vec<ObjectRef>)>,
+    ) -> Result<Vec<Judged>, Pending> {
+        let heads = all(seen.map(|(student, features)| {
+            let lessons = Lessons {
+                features,
+                ..lessons.clone()
+            };
+            let start = student
+                .weights
+                .as_ref()
+                .map_or(Start::Scratch, |file| Start::File(file.digest));
+            let task = students::training(self.runner, &lessons, student, 1, start)?;
+            let trial = optional(
+                students::train(self.runner, student, task),
+                &mut self.trials.left_out,
+            )?;
+            Ok(trial.map(|trial| {
+                (
+                    Trial {
+                        epochs: 0,
+                        ..trial.clone()
+                    },
+                    Start::Weights(trial.task),
+                )
+            }))
+        }))?;
+        self.judge(heads.into_iter().flatten().collect(), &[])
+    }
+
+    fn begin_small(&mut self, lessons: &Lessons) -> Result<Vec<Judged>, Pending> {
+        let small = self.faster.students.iter().filter(|one| one.is_small());
+        let begun = all(small.map(|student| {
+            self.train(
+                lessons,
+                student,
+                Start::Scratch,
+                [0, self.epochs(student, None)],
+                0,
+            )
+        }))?;
+        self.judge(begun.into_iter().flatten().collect(), &[])
+    }
+
+    /// A leg, after `done` of the `budget`'s epochs. `None` if no epoch is left, or if the training has failed.
+    fn train(
+        &mut self,
+        lessons: &Lessons,
+        student: &Student,
+        start: Start,
+        [done, budget]: [u32; 2],
+        leg: usize,
+    ) -> Result<Option<(Trial, Start)>, Pending> {
+        if done >= budget.min(self.faster.epochs) {
+            return Ok(None);
+        }
+        let until = (LEGS[leg].0 * f64::from(budget)).ceil() as u32;
+        let epochs = until.max(done + 2).min(self.faster.epochs) - done;
+        let lessons = Lessons {
+            keeps_statistics: !student.is_small(),
+            ..lessons.clone()
+        };
+        let mut task = students::training(self.runner, &lessons, student, epochs, start)?;
+        task.hyper.seed = leg as u64;
+        task.hyper.learning_rate = student.leg_rate();
+        let trial = optional(
+            students::train(self.runner, student, task),
+            &mut self.trials.left_out,
+        )?;
+        Ok(trial.map(|trial| {
+            (
+                Trial {
+                    epochs: done + epochs,
+                    ..trial.clone()
+                },
+                Start::Weights(trial.task),
+            )
+        }))
+    }
+
+    /// The places of the students that learn on: those of the cascade that promises most, and then those of the best one without them.
+    fn hopeful(&self, students: &[Judged], most: usize) -> Vec<usize> {
+        let left = |own: &Judged| {
+            let budget = self.epochs(&own.trial.student, Some(&own.tried.cost));
+            budget.min(self.faster.epochs).saturating_sub(own.trial.epochs)
+        };
+        let ranked = self.ranked(students, |own| {
+            let done = f64::from(own.trial.epochs) + ADDED_EPOCHS;
+            libm::pow(done / (done + f64::from(left(own))), LEARNING_POWER)
+        });
+        let mut places: Vec<usize> = Vec::new();
+        for cascade in &ranked {
+            if cascade.speedup() >= HOPE_MIN * ranked[0].speedup()
+                && cascade.students.iter().all(|at| !places.contains(at))
+            {
+                places.extend(&cascade.students);
+            }
+        }
+        places.retain(|&at| left(&students[at]) > 0);
+        places.truncate(most);
+        places
+    }
+}
