@@ -33,7 +33,7 @@ class Net:
         values = np.stack([np.asarray(picture) for picture in pictures]).transpose(0, 3, 1, 2).astype(np.float32, order="C")
         values -= self.mean
         values *= self.scale
-        if isinstance(fixed := self.input.shape[0], int):
+        if isinstance(fixed := self.input.shape[0], int) and len(values) != fixed:
             filled = np.resize(values, (-(-len(values) // fixed), fixed, *values.shape[1:]))
             return np.concatenate([self.session.run(None, {self.input.name: batch})[0] for batch in filled])[: len(values)]
         return self.session.run(None, {self.input.name: values})[0]

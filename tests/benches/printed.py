@@ -71,7 +71,7 @@ def row(given: argparse.Namespace, files: list[Path], at_once: int, folder: Path
         best["on_source"]["speedup"],
         speedup(Predicted(package, at_once), fastest, files, at_once, fastest.batch, given.seconds),
         times["model"]["time_us"] / times["drop_in"]["time_us"],
-        speedup(Plain(drop_in, described, files[:1], (at_once,)), same, files, at_once, same.batch, given.seconds),
+        speedup(Plain(drop_in, described, files[:1], (same.batch if isinstance(fixed, int) else at_once,)), same, files, at_once, same.batch, given.seconds),
     ]
     return [name, *(f"{figure:.1f}" for figure in figures)]
 

@@ -165,9 +165,9 @@ def test_a_detector_reads_large_photos_at_a_smaller_scale_and_in_batches_if_its_
     for file in files:
         Image.open(file).resize((800, 600)).save(Path("large", file.name))
     torch.onnx.export(Places(is_traced), (torch.zeros(3, 3, 32, 32),), "model.onnx", input_names=["x"], dynamic_axes={"x": {0: "n"}}, dynamo=False)
-    options = "--model model.onnx --kind yolo-nms --model-classes red --filter bilinear --lose 20% --protect none --batch 8 --spec-only"
+    options = "--model model.onnx --kind yolo-nms --model-classes red --filter bilinear --lose 20% --protect none --batch 8 --student none --spec-only"
     spec = Path(run(f"find large --faster {options}").stdout.strip())
-    spec.write_text(spec.read_text().replace("[faster]", "[faster]\nint8 = false"))
+    spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = []\nint8 = false"))
     found = ask(f"build {spec}")["faster"]
     assert ([step["name"] for step in found["best"]["steps"]], found["measured"]["batch"]) == (["your model, with scaled decoding"], 8)
     assert "scaled decoding" in run("deploy large-model --drop-in fast.onnx", fails=True).stderr

@@ -7,6 +7,8 @@ use imgcalc_shared::task::{Answers, Bits};
 
 /// Number of thresholds that are tried. Each lets the first step answer an equal share of the images more.
 const THRESHOLDS: usize = 100;
+/// A fine step takes at most one in so many of the images that are left.
+const FINE_STEPS: usize = 25;
 /// Early steps pay if they bring the time or the bytes down to this share.
 pub const WORTHWHILE: f64 = 0.9;
 /// Each further net, as a step or in an ensemble, must bring the cost down to this share.
@@ -43,13 +45,26 @@ pub struct Candidate<'a> {
 impl Cascade<'_> {
     /// The highest first. They lie between two images, whose last bits may differ in a host.
     pub fn thresholds(&self) -> impl Iterator<Item = f32> {
+        self.thresholds_after((1..=THRESHOLDS).map(|nth| (nth, THRESHOLDS)))
+    }
+
+    /// The same with smaller steps at the end. If a twentieth of the images is left, another hundredth is a fifth of their time.
+    pub fn fine_thresholds(&self) -> impl Iterator<Item = f32> {
+        let parts = THRESHOLDS * THRESHOLDS;
+        let next = |&left: &usize| left.checked_sub((left / FINE_STEPS).clamp(THRESHOLDS / 10, THRESHOLDS));
+        let left = std::iter::successors(Some(parts), next).skip(1).chain([0]);
+        self.thresholds_after(left.map(move |left| (parts - left, parts)))
+    }
+
+    /// Those at which the first step answers these fractions of the images.
+    fn thresholds_after(&self, fractions: impl Iterator<Item = (usize, usize)>) -> impl Iterator<Item = f32> {
         let mut ranked = self
             .early
             .first()
             .map_or(Vec::new(), |step| step.confidences.into());
         ranked.sort_by(|a, b| b.total_cmp(a));
-        (1..=THRESHOLDS).filter_map(move |nth| {
-            let at = (nth * ranked.len()).div_ceil(THRESHOLDS).checked_sub(1)?;
+        fractions.filter_map(move |(nth, parts)| {
+            let at = (nth * ranked.len()).div_ceil(parts).checked_sub(1)?;
             Some(ranked[at].midpoint(*ranked.get(at + 1).unwrap_or(&ranked[at])))
         })
     }

@@ -21,8 +21,8 @@ use imgcalc_shared::training::{Net, Normalisation};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// The legs of a training. Each ends at this share of a student's budget, and at most so many students take part in it.
-pub(crate) const LEGS: [(f64, usize); 3] = [(0.0625, usize::MAX), (0.25, 4), (1.0, 2)];
+/// The legs of a training. Each takes this share of a student's budget, and at most so many students take part in it.
+pub(crate) const LEGS: [(f64, usize); 3] = [(0.0625, usize::MAX), (0.1875, 4), (1.0, 2)];
 /// An epoch also augments its images, and ends with a score.
 const EPOCH_OVERHEAD: f64 = 1.2;
 /// At a higher rate, a pretrained net forgets what its head was fitted to.
@@ -295,19 +295,14 @@ impl Faster {
     /// The most time that all trainings take together.
     pub fn training_seconds(&self) -> f64 {
         if self.is_measured {
-            let shares =
-                (0..LEGS.len()).map(|leg| leg_share(leg) * self.students.len().min(LEGS[leg].1) as f64);
+            let shares = LEGS
+                .iter()
+                .map(|&(share, most)| share * self.students.len().min(most) as f64);
             return self.seconds * shares.sum::<f64>();
         }
         let buckets = self.students.len().min(BUCKETS) as f64;
         self.seconds * (self.students.len() as f64 * TRIAL_SHARE + buckets * (1.0 + TRANSFER_SHARE))
     }
-}
-
-/// The share of a student's budget that one of [`LEGS`] takes.
-pub(crate) fn leg_share(leg: usize) -> f64 {
-    let before = leg.checked_sub(1).map_or(0.0, |before| LEGS[before].0);
-    LEGS.get(leg).map_or(0.0, |(end, _)| end - before)
 }
 
 impl Student {

@@ -2,7 +2,7 @@
 
 use crate::build::Build;
 use crate::confirm::Confirm;
-use crate::confirm::faster::{TRANSFER_SHARE, TRIAL_SHARE, leg_share};
+use crate::confirm::faster::{LEGS, TRANSFER_SHARE, TRIAL_SHARE};
 use crate::confirm::model::{PROBED_IMAGES, SCREENED_IMAGES};
 use imgcalc_shared::task::{Codec, Input, ModelStep, Task};
 
@@ -27,7 +27,9 @@ impl Work {
         match task {
             // A leg's number is its seed.
             Task::Train(task) if let Some(faster) = build.faster().filter(|own| own.is_measured) => {
-                let seconds = leg_share(task.hyper.seed as usize) * faster.seconds;
+                let seconds = LEGS
+                    .get(task.hyper.seed as usize)
+                    .map_or(0.0, |(share, _)| share * faster.seconds);
                 Work::of_passes(build, seconds / faster.model_seconds, 0.0)
             }
             Task::Train(task) if let Some(faster) = build.faster() => {

@@ -125,7 +125,12 @@ fn within(sample: &Sample, steps: &Candidate, risk: f64) -> Vec<Candidate> {
         threshold,
         ..steps.clone()
     };
-    let mut thresholds: Vec<f32> = sample.judged_steps(&at(0.0), Path::Source).thresholds().collect();
+    let judged = sample.judged_steps(&at(0.0), Path::Source);
+    let mut thresholds: Vec<f32> = if sample.has_fine_thresholds {
+        judged.fine_thresholds().collect()
+    } else {
+        judged.thresholds().collect()
+    };
     thresholds.dedup();
     thresholds.truncate(thresholds.partition_point(|&threshold| sample.risk(&at(threshold)) <= risk));
     [alone]

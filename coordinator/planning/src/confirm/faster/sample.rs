@@ -31,6 +31,8 @@ pub(crate) struct Sample {
     /// The variants on converted files; empty if they are not tested.
     pub(crate) converted: Vec<StepAnswers>,
     pub(crate) usage: Usage,
+    /// Whether thresholds get closer as fewer images are left. Builds from before version 0.4.0 have one for each hundredth.
+    pub(crate) has_fine_thresholds: bool,
 }
 
 #[derive(Clone)]

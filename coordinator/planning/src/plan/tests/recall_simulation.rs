@@ -192,6 +192,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
         lasts_on_pixels: Vec::new(),
         converted: Vec::new(),
         usage: Usage::SINGLE,
+        has_fine_thresholds: true,
     }
 }
 

@@ -285,7 +285,7 @@ fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_a
             .is_multiple_of(100)
     };
     let (plan, _) = run_with(
-        &device.build(32),
+        &device.build(256),
         |_| 0,
         |task| {
             let mut found = device.outcome(task)?;

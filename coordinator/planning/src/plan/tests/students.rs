@@ -58,6 +58,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
         students_on_pixels: Vec::new(),
         lasts_on_pixels: Vec::new(),
         usage: Usage::SINGLE,
+        has_fine_thresholds: true,
         images: (0..images).collect(),
         truth,
         rule: None,

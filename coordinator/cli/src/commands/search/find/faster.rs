@@ -38,7 +38,7 @@ pub(super) struct FasterArgs {
     /// MobileNetV4, and for a slow model also ResNet-50].
     #[arg(long, value_name = "NET", requires = "faster")]
     student: Vec<String>,
-    /// The most training time for one student, such as 90s [default: 4m].
+    /// The time of a student's longest training, such as 90s [default: 4m].
     #[arg(long, value_name = "TIME", requires = "faster", value_parser = humantime::parse_duration)]
     student_time: Option<Duration>,
     /// The number of images that you have at once, up to 4096; the steps are chosen and timed for it [default: 32].

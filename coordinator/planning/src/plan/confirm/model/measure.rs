@@ -46,12 +46,15 @@ pub(super) fn measure(
         .into_iter()
         .chain(&converted)
         .any(|own| own.times.conditions.is_disturbed());
+    let fixed_batch = (net.is_padded && net.rows.len() == 1).then(|| net.largest());
     Ok(Measurements {
         batch: batch as u32,
-        fixed_batch: (net.is_padded && net.rows.len() == 1).then(|| net.largest() as u32),
+        fixed_batch: fixed_batch.map(|images| images as u32),
         is_disturbed: is_disturbed || is_own_disturbed,
         drop_in: [batch, 1].map(|at_once| {
-            let typical = tested.typical_images(candidate, Path::Pixels, at_once, best.on_source.bytes);
+            // The file has the model's fixed batch too, so it cannot collect the unsure images of a larger call.
+            let together = at_once.min(fixed_batch.unwrap_or(at_once));
+            let typical = tested.typical_images(candidate, Path::Pixels, together, best.on_source.bytes);
             DropInTiming {
                 at_once: at_once as u32,
                 images: typical.images,

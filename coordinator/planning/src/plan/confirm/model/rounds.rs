@@ -221,6 +221,15 @@ impl Search<'_, '_, '_, '_> {
         at.and_then(|at| self.budgets[at]).or(guessed).unwrap_or(0)
     }
 
+    /// About those that the remaining legs have together.
+    fn epochs_left(&self, done: u32, budget: u32) -> u32 {
+        let all = LEGS
+            .iter()
+            .map(|(share, _)| share * f64::from(budget))
+            .sum::<f64>() as u32;
+        all.min(self.faster.epochs).saturating_sub(done)
+    }
+
     fn fit_heads<'s>(
         &mut self,
         lessons: &Lessons,
@@ -276,11 +285,12 @@ impl Search<'_, '_, '_, '_> {
         [done, budget]: [u32; 2],
         leg: usize,
     ) -> Result<Option<(Trial, Start)>, Pending> {
-        if done >= budget.min(self.faster.epochs) {
+        if self.epochs_left(done, budget) == 0 {
             return Ok(None);
         }
-        let until = (LEGS[leg].0 * f64::from(budget)).ceil() as u32;
-        let epochs = until.max(done + 2).min(self.faster.epochs) - done;
+        let epochs = ((LEGS[leg].0 * f64::from(budget)).ceil() as u32)
+            .max(2)
+            .min(self.faster.epochs - done);
         let lessons = Lessons {
             keeps_statistics: !student.is_small(),
             ..lessons.clone()
@@ -307,7 +317,7 @@ impl Search<'_, '_, '_, '_> {
     fn hopeful(&self, students: &[Judged], most: usize) -> Vec<usize> {
         let left = |own: &Judged| {
             let budget = self.epochs(&own.trial.student, Some(&own.tried.cost));
-            budget.min(self.faster.epochs).saturating_sub(own.trial.epochs)
+            self.epochs_left(own.trial.epochs, budget)
         };
         let ranked = self.ranked(students, |own| {
             let done = f64::from(own.trial.epochs) + ADDED_EPOCHS;

@@ -257,6 +257,7 @@ impl Steps {
             lasts_on_pixels: each.by_ref().take(on_pixels * self.lasts.len()).collect(),
             converted: each.collect(),
             usage: self.usage,
+            has_fine_thresholds: faster.is_measured,
             images: order.iter().map(|&at| answers[at].image).collect(),
             rule: ClassRule::new(setup, runner.confirming.request, &had, &groups),
             groups,
