@@ -85,6 +85,7 @@ def main() -> None:
     parser.add_argument("--data-dir", required=True)
     parser.add_argument("--limit", type=int, help="use only so many images, a multiple of 256")
     parser.add_argument("--seconds", type=float, default=20, help="the least time for each figure")
+    parser.add_argument("--at-once", type=int, nargs="+", default=[1, 32, 256], help="the numbers of images of the rows")
     parser.add_argument("--publish", action="store_true", help="keep the rows for docs/benchmarks/faster.md")
     given = parser.parse_args()
     files = sorted(given.images.glob("*/*.*"))
@@ -92,13 +93,13 @@ def main() -> None:
     random.shuffle(files)
     rows = []
     with tempfile.TemporaryDirectory() as folder:
-        for at_once in (1, 32, 256):
+        for at_once in given.at_once:
             rows.append(row(given, files[: given.limit], at_once, Path(folder)))
             print(" | ".join(rows[-1]), flush=True)
     if given.publish:
         earlier = json.loads((RESULTS / "faster.json").read_text()).get(CHAPTER, {"tables": [{"rows": []}]})["tables"][0]["rows"]
-        kept = [own for own in earlier if not own[0].startswith(f"{given.name};")]
-        publish("faster", CHAPTER, "tests/benches/printed.py", {"title": "× as fast as the model", "head": HEAD, "rows": kept + rows})
+        by_name = {own[0]: own for own in earlier + rows}
+        publish("faster", CHAPTER, "tests/benches/printed.py", {"title": "× as fast as the model", "head": HEAD, "rows": list(by_name.values())})
 
 
 if __name__ == "__main__":

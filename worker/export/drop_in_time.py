@@ -134,7 +134,7 @@ def in_turns(own: Side, model: Side, least: int) -> dict[str, Any]:
         own.call((turn + 1) * calls // turns - turn * calls // turns)
         while not model.images or (model.seconds < own.seconds and model.images < own.images):
             model.call(least)
-    return {"at_once": own.at_once, "drop_in": own.facts(), "model": model.facts()}
+    return {"drop_in": own.facts(), "model": model.facts()}
 
 
 def model_batch(session: onnxruntime.InferenceSession, reader: Reader, files: list[File]) -> int:
@@ -163,7 +163,9 @@ def timed(folder: Path, order: dict[str, Any]) -> dict[str, Any]:
             at_once = max(1, min(run["at_once"], VALUES_MAX // (len(reader.mode) * height * width)))
             batch = model_batch(sessions[1], reader, run["files"])
             is_cut = not cores and not (reader.fixed_batch and at_once % batch)
-            own = Side(sessions[0], reader, run["files"], at_once, pool)
-            model = Side(sessions[1], reader, run["files"], min(at_once, batch) if is_cut else at_once, pool)
-            rows.append(in_turns(own, model, 2 * cores if cores else 1))
+            shorter = min(at_once, batch) if is_cut else at_once
+            # A fixed batch is that of both files, so neither reads further ahead than the other.
+            own = Side(sessions[0], reader, run["files"], shorter if reader.fixed_batch else at_once, pool)
+            model = Side(sessions[1], reader, run["files"], shorter, pool)
+            rows.append({"at_once": at_once, **in_turns(own, model, 2 * cores if cores else 1)})
     return {"on_gpu": bool(cores), "rows": rows}

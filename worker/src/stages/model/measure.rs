@@ -21,6 +21,9 @@ const TURNS: usize = 8;
 /// There are up to so many passes, until the cascade has run this long.
 const PASSES_MAX: usize = 3;
 const LEAST_TIME: Duration = Duration::from_millis(250);
+/// There are up to so many, until the model has had so many calls. One call of a slow model may take half as long again as the next.
+const SLOW_PASSES_MAX: usize = 8;
+const MODEL_CALLS_MIN: usize = 16;
 /// On a GPU, so many threads call the predictor, so that one decodes while the other's images run. Each makes several calls in a turn.
 const GPU_CALLERS: usize = 2;
 const GPU_CALLS: usize = 4;
@@ -93,7 +96,7 @@ fn in_turns(
     let least = if callers > 1 { callers * GPU_CALLS } else { 1 };
     let calls = own.files.len().div_ceil(at_once).max(least);
     let turns = (calls / least).min(TURNS);
-    for _ in 0..PASSES_MAX {
+    for pass in 1..=SLOW_PASSES_MAX {
         for turn in 0..turns {
             stop_if_asked(observer)?;
             own.run(bench, turn * calls / turns..(turn + 1) * calls / turns, callers)?;
@@ -103,7 +106,8 @@ fn in_turns(
                 model.run(bench, model.calls..model.calls + least, callers)?;
             }
         }
-        if own.time >= LEAST_TIME {
+        let is_slow = model.calls < MODEL_CALLS_MIN && model.time >= LEAST_TIME;
+        if !is_slow && (own.time >= LEAST_TIME || pass >= PASSES_MAX) {
             break;
         }
     }

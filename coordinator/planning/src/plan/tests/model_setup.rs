@@ -39,7 +39,8 @@ fn a_model_that_labels_no_image_is_stopped_but_one_label_is_enough() {
             assert_eq!(
                 plan.tasks
                     .iter()
-                    .all(|one| one.task.to_string().starts_with("try 1 ")),
+                    .map(|one| one.task.to_string())
+                    .all(|what| what.starts_with("try 1 ") || what.starts_with("try a step")),
                 stops
             );
         }

@@ -293,7 +293,11 @@ fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_a
                 for row in &mut compared.rows {
                     let each = own.images.clone().zip(&mut row.confidences);
                     each.for_each(|(image, own)| *own = if is_unsure(image) { 0.1 } else { 0.9 });
-                    row.changed.retain(|(image, _)| is_unsure(*image));
+                    let wrong = own
+                        .images
+                        .clone()
+                        .filter(|&image| is_unsure(image) && !row.confidences.is_empty());
+                    row.changed = wrong.map(|image| (image, vec![1 - (image % 2) as u16])).collect();
                 }
             }
             Some(found)
