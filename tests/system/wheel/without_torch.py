@@ -23,7 +23,7 @@ RANDOM = np.random.default_rng(0)
 def run(words: str, status: int = 0, **variables: str) -> subprocess.CompletedProcess[str]:
     command = [str(Path(sys.executable).with_name("imgcalc")), "--data-dir", "without-torch", *words.split()]
     # The first variable makes this look like a machine with a GPU.
-    variables = {**os.environ, "CUDA_VISIBLE_DEVICES": "0", "HF_HUB_OFFLINE": "1", **variables}
+    variables = {**os.environ, "CUDA_VISIBLE_DEVICES": "0", "HF_HUB_OFFLINE": "1", "HF_HUB_CACHE": "no-hub", **variables}
     done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     assert done.returncode == status, f"{words}: {done.stdout}{done.stderr}"
     return done
