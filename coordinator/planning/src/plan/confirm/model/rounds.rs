@@ -16,6 +16,7 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{
     Backbone, CascadeStep, FasterStep, LastStep, Lessons, ModelStep, Outcome, Start, StepCost, TaskId,
+    TrainTask,
 };
 
 use super::super::{Pending, all, both};
@@ -245,19 +246,7 @@ impl Search<'_, '_, '_, '_> {
                 .as_ref()
                 .map_or(Start::Scratch, |file| Start::File(file.digest));
             let task = students::training(self.runner, &lessons, student, 1, start)?;
-            let trial = optional(
-                students::train(self.runner, student, task),
-                &mut self.trials.left_out,
-            )?;
-            Ok(trial.map(|trial| {
-                (
-                    Trial {
-                        epochs: 0,
-                        ..trial.clone()
-                    },
-                    Start::Weights(trial.task),
-                )
-            }))
+            self.run(student, task, 0)
         }))?;
         self.judge(heads.into_iter().flatten().collect(), &[])
     }
@@ -298,18 +287,23 @@ impl Search<'_, '_, '_, '_> {
         let mut task = students::training(self.runner, &lessons, student, epochs, start)?;
         task.hyper.seed = leg as u64;
         task.hyper.learning_rate = student.leg_rate();
+        self.run(student, task, done + epochs)
+    }
+
+    /// The student after a training, with all its `epochs` so far, and where its next leg starts. `None` if the training has failed.
+    fn run(
+        &mut self,
+        student: &Student,
+        task: TrainTask,
+        epochs: u32,
+    ) -> Result<Option<(Trial, Start)>, Pending> {
         let trial = optional(
             students::train(self.runner, student, task),
             &mut self.trials.left_out,
         )?;
         Ok(trial.map(|trial| {
-            (
-                Trial {
-                    epochs: done + epochs,
-                    ..trial.clone()
-                },
-                Start::Weights(trial.task),
-            )
+            let start = Start::Weights(trial.task);
+            (Trial { epochs, ..trial }, start)
         }))
     }
 
