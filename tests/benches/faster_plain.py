@@ -1,4 +1,4 @@
-"""The rows of `faster.py` that need no host. Those with Pillow and ONNX Runtime suit classifiers from timm: RGB floats, in any batch."""
+"""The rows of `faster.py` that need no host. Those with Pillow and ONNX Runtime suit classifiers from timm and transformers: RGB floats, in any batch."""
 
 import math
 import random
@@ -68,7 +68,7 @@ class Plain:
         self.size = np.array([model["size"]["width"], model["size"]["height"]])
         frame, interpolation = model["resize"].split(":")
         self.shorter = None if frame == "stretch" else int(frame.removeprefix("crop-"))
-        self.filter = Image.Resampling[interpolation.upper()]
+        self.filter = Image.Resampling[interpolation.removeprefix("torch-").upper()]
 
         def seconds(batch: int) -> float:
             self.batch = batch
