@@ -9,9 +9,10 @@ use imgcalc_data::import::{Imported, Options, is_about_fit, preview};
 use imgcalc_planning::spec::match_labels;
 use imgcalc_planning::spec::preset::NO_AVIF;
 use imgcalc_program::{note, printable};
+use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Answer, ModelFacts};
+use imgcalc_shared::model::{Answer, ModelFacts, model_name_key};
 use std::path::{Path, PathBuf};
 
 /// The default number of images. Four fifths of them prove one point, unless the answers are very unsteady.
@@ -38,24 +39,27 @@ impl Args {
                     toml::Value::try_from(std::path::absolute(file)?)?
                 );
             }
-            return self.save_for_model(&dataset, &model, &facts, &table, data_dir);
+            return self.save_for_model(&dataset, &facts, &table, data_dir);
         }
         let dataset = self.import_originals(&base, &name, &facts)?;
         let more = if avif::is_available() { "" } else { NO_AVIF };
-        self.save_for_model(&dataset, &model, &facts, more, data_dir)
+        self.save_for_model(&dataset, &facts, more, data_dir)
     }
 
     /// Returns the spec. `more` follows the fields of its `[confirm]`.
     pub(super) fn save_for_model(
         &self,
         dataset: &str,
-        model: &str,
         facts: &ModelFacts,
         more: &str,
         data_dir: &Path,
     ) -> anyhow::Result<PathBuf> {
         let name = self.name_with_model()?;
         let base = self.base(data_dir)?;
+        // Another `find` may give the same file other prompts or options. It must not change what this spec means.
+        let described = facts.to_bytes();
+        let model = format!("model-{}", Digest::of(&described).short());
+        base.put(&model_name_key(&model), described)?;
         let cores = super::cores();
         let workers = self.workers.unwrap_or(cores.min(WORKERS_MAX));
         let store = self

@@ -81,7 +81,7 @@ impl Args {
         );
         let facts = self.running.add(&source.place, None, base.url(), &source.name)?;
         label_table::copy_from_source(&self.label_table(data_dir)?, &base, &build.dataset, &facts, &[])?;
-        self.save_for_model(&build.dataset_name, &source.name, &facts, table, data_dir)
+        self.save_for_model(&build.dataset_name, &facts, table, data_dir)
     }
 }
 
