@@ -27,6 +27,7 @@ class Classifier(torch.nn.Module):  # type: ignore[misc]
         if missing := sorted(loaded["missing_keys"]):
             raise Refused(f"its weights lack {', '.join(missing[:3])} ({len(missing)} arrays in all)")
         tokenizer = tokenizer_of(model)
+        check_distinct(tokenizer, prompts)
         with torch.no_grad():
             means = [torch.cat([embedding(whole, tokenizer, text, PADS[kind]) for text in texts]).mean(0) for texts in prompts]
             self.texts = torch.nn.functional.normalize(torch.stack(means)).T * whole.logit_scale.exp()
@@ -46,6 +47,16 @@ def tokenizer_of(model: str) -> Any:
         raise Refused("it has no tokenizer, which --prompts needs; save its processor into the same folder")
     name, source = hub_nets.for_transformers(model)
     return transformers.AutoTokenizer.from_pretrained(name, **source)
+
+
+def check_distinct(tokenizer: Any, prompts: list[list[str]]) -> None:
+    """Tokenizers drop case and some signs. Of two classes that then read the same, the second could never win."""
+    seen: dict[frozenset[tuple[int, ...]], str] = {}
+    for texts in prompts:
+        read = frozenset(tuple(tokenizer(text).input_ids) for text in texts)
+        if read in seen:
+            raise Refused(f"the model reads the prompts {seen[read]!r} and {texts[0]!r} as the same; each must describe one class")
+        seen[read] = texts[0]
 
 
 def embedding(whole: Any, tokenizer: Any, text: str, pads: bool) -> torch.Tensor:

@@ -4,6 +4,7 @@ import io
 import json
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 import imgcalc
@@ -119,8 +120,23 @@ def test_prompts_make_the_classifier_of_the_model_s_own_library(kind):
     assert predictor.classes == tiny.CLASSES and np.ptp(expected) > 0.1
     np.testing.assert_allclose([one.probabilities for one in predictor.predict(files)], expected, atol=0.002)
 
-    ended = subprocess.run([*COMMAND, "find", "photos", "--model", kind, "--prompts", "green", "red " * 30], capture_output=True, text=True, check=False)
-    assert ended.returncode == 1 and "shorten it" in ended.stderr
+    prompt, fault = {"clip": ("Green", "as the same"), "siglip": ("red " * 30, "shorten it")}[kind]
+    ended = subprocess.run([*COMMAND, "find", "photos", "--model", kind, "--prompts", "green", prompt], capture_output=True, text=True, check=False)
+    assert ended.returncode == 1 and fault in ended.stderr
+
+
+def test_a_later_find_with_other_options_leaves_an_earlier_spec_its_model():
+    tiny.photos("photos", 30)
+    export(TwoColours())
+
+    def model_of(wanted):
+        spec = run(f"find photos --model model.onnx --kind yolo-nms --model-classes red,green --lose 50% --detect {wanted} --name {wanted} --spec-only")
+        return tomllib.loads(Path(spec.stdout.strip()).read_text())["model"]
+
+    red = model_of("red")
+    stored = Path("data/base/models/names", red).read_bytes()
+    assert model_of("green") != red and Path("data/base/models/names", red).read_bytes() == stored
+    assert model_of("red") == red
 
 
 class TwoColours(Places):

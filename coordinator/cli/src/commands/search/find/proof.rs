@@ -58,6 +58,9 @@ impl Args {
                     note!(
                         "the students of the earlier search are tried first, and learn on only if they fail; another --name searches anew"
                     );
+                    note!(
+                        "images that have tested them before can do so again; for a proof on added images alone, give a folder of only those, with --name {name}"
+                    );
                     earlier = Some(file);
                     if let Some(again) = again {
                         imported = import::with_progress(base, &again)?.imported;
