@@ -2,9 +2,9 @@
 
 import io
 import json
+import re
 import shutil
 import subprocess
-import tomllib
 from pathlib import Path
 
 import imgcalc
@@ -131,7 +131,7 @@ def test_a_later_find_with_other_options_leaves_an_earlier_spec_its_model():
 
     def model_of(wanted):
         spec = run(f"find photos --model model.onnx --kind yolo-nms --model-classes red,green --lose 50% --detect {wanted} --name {wanted} --spec-only")
-        return tomllib.loads(Path(spec.stdout.strip()).read_text())["model"]
+        return re.findall(r'(?m)^model = "(.*)"$', Path(spec.stdout.strip()).read_text())[0]
 
     red = model_of("red")
     stored = Path("data/base/models/names", red).read_bytes()
