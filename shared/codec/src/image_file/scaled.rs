@@ -19,7 +19,7 @@ use std::rc::Rc;
 
 use super::jpeg::{Jpeg, Spectrum};
 use super::{swaps_sides, transposed};
-use crate::{Layout, Picture, Quantiser, levels_of, round_coefficient};
+use crate::{Layout, Picture, Quantiser, levels_of};
 use axis::{Axis, Mapping, Product};
 
 /// A model's input is read at a smaller scale only if both sides of the image shrink at least so many times.
@@ -72,13 +72,14 @@ impl ScaledReader {
         let across = layout.grid().width as usize;
         let mut values = vec![0; layout.values(keep)];
         for (channel, product) in (0..).zip(self.read(&jpeg, wanted)?) {
+            let product = product.rounded();
             for (i, j) in (0..keep * keep).map(|cell| (cell / keep, cell % keep)) {
                 let (ring, nth) = family.ring_of((i, j));
                 let start = layout.run_start(ring, channel) + usize::from(nth) * layout.blocks();
                 let [i, j, keep] = [i, j, keep].map(usize::from);
                 for (y, row) in values[start..][..layout.blocks()].chunks_mut(across).enumerate() {
                     for (x, value) in row.iter_mut().enumerate() {
-                        *value = round_coefficient(product.at(y * keep + i, x * keep + j).into());
+                        *value = product.at(y * keep + i, x * keep + j);
                     }
                 }
             }

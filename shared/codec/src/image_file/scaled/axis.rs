@@ -12,6 +12,7 @@ use std::sync::LazyLock;
 use super::Wanted;
 use crate::image_file::jpeg::Spectrum;
 use crate::resample::{picked, weights};
+use crate::round_coefficient;
 
 /// Each of our frequencies uses the fewest of the file's that hold this share of its weights' energy. Packages depend on this number.
 const ENERGY_SHARE: f32 = 0.95;
@@ -72,8 +73,8 @@ struct Weights {
 }
 
 /// One channel of the result.
-pub(super) struct Product {
-    values: Vec<[f32; LANES]>,
+pub(super) struct Product<T = f32> {
+    values: Vec<T>,
     /// How far apart the rows and the columns of the upright result are.
     strides: [usize; 2],
 }
@@ -298,19 +299,28 @@ impl Product {
             }
         }
         Product {
-            values,
+            values: values.into_flattened(),
             strides: if is_transposed { [height, 1] } else { [1, height] },
         }
     }
 
+    pub(super) fn rounded(&self) -> Product<i16> {
+        Product {
+            values: rounded(&self.values),
+            strides: self.strides,
+        }
+    }
+}
+
+impl<T: Copy> Product<T> {
     #[inline(always)]
-    pub(super) fn at(&self, row: usize, column: usize) -> f32 {
-        self.values.as_flattened()[row * self.strides[0] + column * self.strides[1]]
+    pub(super) fn at(&self, row: usize, column: usize) -> T {
+        self.values[row * self.strides[0] + column * self.strides[1]]
     }
 }
 
 /// The axis times a matrix with `vectors` in a row, and `kept` rows for each block. The order of the sums is the same on all processors.
-#[multiversion(targets("x86_64+avx2"))]
+#[multiversion(targets("x86_64+avx512f+avx512vl+avx512bw+avx2", "x86_64+avx2"))]
 fn mixed_rows<T: Copy + Into<f32>>(
     matrix: &[[T; LANES]],
     vectors: usize,
@@ -320,14 +330,45 @@ fn mixed_rows<T: Copy + Into<f32>>(
     let mut result = Vec::with_capacity(axis.rows.len() * vectors);
     for row in &axis.rows {
         let taps = &axis.taps[row.taps.clone()];
-        for vector in 0..vectors {
-            let mut sums = [0.0; LANES];
-            for tap in taps {
-                let source = usize::from(tap.block) * kept + usize::from(tap.frequency);
-                add(&mut sums, tap.weight, &matrix[source * vectors + vector]);
-            }
-            result.push(sums);
+        let mut first = 0;
+        while first < vectors {
+            let rest = &matrix[first..];
+            first += match vectors - first {
+                4.. => mix::<4, T>(rest, vectors, kept, taps, &mut result),
+                2.. => mix::<2, T>(rest, vectors, kept, taps, &mut result),
+                _ => mix::<1, T>(rest, vectors, kept, taps, &mut result),
+            };
         }
     }
     result
+}
+
+/// Appends the first `N` vectors of a row of that product, and returns `N`. Their sums do not wait for each other.
+#[inline(always)]
+fn mix<const N: usize, T: Copy + Into<f32>>(
+    matrix: &[[T; LANES]],
+    vectors: usize,
+    kept: usize,
+    taps: &[Tap],
+    result: &mut Vec<[f32; LANES]>,
+) -> usize {
+    let mut sums = [[0.0; LANES]; N];
+    for tap in taps {
+        let source = usize::from(tap.block) * kept + usize::from(tap.frequency);
+        let values = &matrix[source * vectors..][..N];
+        for vector in 0..N {
+            add(&mut sums[vector], tap.weight, &values[vector]);
+        }
+    }
+    result.extend(sums);
+    N
+}
+
+#[multiversion(targets("x86_64+avx2"))]
+fn rounded(values: &[f32]) -> Vec<i16> {
+    let mut all = vec![0; values.len()];
+    for (own, &value) in all.iter_mut().zip(values) {
+        *own = round_coefficient(value.into());
+    }
+    all
 }
