@@ -253,11 +253,7 @@ impl Task {
                 net(&task.net),
                 task.input.release(),
                 V0_3.when(task.lessons.is_some()),
-                Release::V0_4.when(
-                    task.lessons
-                        .as_ref()
-                        .is_some_and(|own| own.keeps_statistics || !own.features.is_empty()),
-                ),
+                Release::V0_4.when(task.lessons.as_ref().is_some_and(|own| own.has_recipe())),
                 E82cca72.when(!task.hyper.measure.is_plain() || !task.mix.is_empty()),
                 A55b8344.when(task.net.detector().is_some() && !task.mix.is_empty()),
             ]),

@@ -43,6 +43,24 @@ pub struct Lessons {
     /// Whether batch normalisation keeps its statistics, as a fitted head needs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_statistics: bool,
+    /// The share of the net's weights, from its input on, that do not learn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frozen: Option<f64>,
+    /// If the classes exclude each other, the logits of model and net are divided by it. The net then also learns which classes come close.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub temperature: Option<f64>,
+    /// If they exclude each other, the net answers as if all were equally common, but favours none by more than this factor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub balance: Option<f64>,
+}
+
+impl Lessons {
+    /// Whether workers from before version 0.4.0 cannot train on them.
+    pub(crate) fn has_recipe(&self) -> bool {
+        self.keeps_statistics
+            || !self.features.is_empty()
+            || self.frozen.or(self.temperature).or(self.balance).is_some()
+    }
 }
 
 /// A pretrained net without its head, on a student's pictures.

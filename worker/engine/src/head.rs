@@ -82,10 +82,11 @@ impl Head {
                 layer.f_select(1, width)?.f_mul_scalar(bias_scale)?,
             ))
         };
+        let penalty = PENALTY / targets.temperature.powi(2);
         let loss = |layer: &Tensor| {
             let (weight, bias) = parts(layer)?;
             let sum = targets.summed_loss(&centred.f_linear(&weight, Some(&bias))?, &indices)?;
-            Ok(sum.f_add(&weight.f_square()?.f_sum(Kind::Float)?.f_mul_scalar(PENALTY)?)?)
+            Ok(sum.f_add(&weight.f_square()?.f_sum(Kind::Float)?.f_mul_scalar(penalty)?)?)
         };
         let start = Tensor::f_zeros([self.bias.shape[0], width + 1], (Kind::Float, device::device()))?;
         let (weight, bias) = parts(&minimum(start, loss)?)?;

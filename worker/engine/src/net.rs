@@ -258,6 +258,21 @@ impl Network {
         leaves.map(|mut leaf| Ok(leaf.f_requires_grad_(true)?)).collect()
     }
 
+    /// Disables the gradients of the first variables, which together have at most this share of the weights. A backward pass ends before them.
+    pub(crate) fn freeze(&mut self, share: f64) -> Result<(), EngineError> {
+        let mut left = share * self.parameters() as f64;
+        for (variable, _) in self.fitted_variables() {
+            left -= variable.count() as f64;
+            if left < 0.0 {
+                break;
+            }
+            let _ = self.views[&variable.name]
+                .shallow_clone()
+                .f_requires_grad_(false)?;
+        }
+        Ok(())
+    }
+
     /// Splits a flat tensor with the layout of `fitted` into one view per variable.
     pub(crate) fn views_like(&self, flat: &Tensor) -> Result<Vec<Tensor>, EngineError> {
         let fitted = self.fitted_variables();
@@ -311,7 +326,8 @@ pub(crate) fn numbers(variable: &Variable, tensor: &Tensor) -> Result<(Vec<i64>,
 mod tests {
     use super::*;
 
-    fn gradients_reach_every_variable(net: Net) {
+    /// For each fitted variable, its name and the sum of its gradient's magnitudes, if it has one.
+    fn gradients(net: Net, frozen: f64) -> Vec<(String, Option<f64>)> {
         crate::set_threads(1);
         let shape = InputShape {
             channels: 3,
@@ -321,6 +337,7 @@ mod tests {
         let mut network = Network::new(&(&net).into(), shape, 4, Device::Cpu).unwrap();
         network.fill_from_seed(1).unwrap();
         let leaves = network.leaves().unwrap();
+        network.freeze(frozen).unwrap();
         let count = 4 * shape.values() as i64;
         let input = Tensor::arange(count, (Kind::Float, Device::Cpu)).sin();
         let mut random = Random::new(1, "test");
@@ -330,10 +347,27 @@ mod tests {
         let loss = logits.cross_entropy_for_logits(&Tensor::from_slice(&[0_i64, 1, 2, 3]));
         assert!(loss.double_value(&[]).is_finite());
         loss.backward();
-        for ((variable, _), leaf) in network.fitted_variables().zip(leaves) {
-            let sum = leaf.grad().abs().sum(Kind::Double).double_value(&[]);
-            assert!(sum > 0.0 && sum.is_finite(), "{}: {sum}", variable.name);
+        let sum = |leaf: &Tensor| leaf.grad().abs().sum(Kind::Double).double_value(&[]);
+        let each = network.fitted_variables().zip(leaves);
+        each.map(|((variable, _), leaf)| (variable.name.clone(), leaf.grad().defined().then(|| sum(&leaf))))
+            .collect()
+    }
+
+    fn gradients_reach_every_variable(net: Net) {
+        for (name, sum) in gradients(net, 0.0) {
+            assert!(
+                sum.is_some_and(|sum| sum > 0.0 && sum.is_finite()),
+                "{name}: {sum:?}"
+            );
         }
+    }
+
+    #[test]
+    fn gradients_end_before_the_frozen_share() {
+        let all = gradients(Net::MobilenetV4ConvSmall {}, 0.02);
+        let (frozen, learning) = all.split_at(all.iter().take_while(|(_, sum)| sum.is_none()).count());
+        assert_eq!(frozen.last().unwrap().0, "blocks.2.0.dw_start.bn.bias");
+        assert!(learning.iter().all(|(_, sum)| sum.is_some()));
     }
 
     #[test]

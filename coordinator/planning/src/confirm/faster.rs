@@ -27,6 +27,8 @@ pub(crate) const LEGS: [(f64, usize); 3] = [(0.0625, usize::MAX), (0.1875, 4), (
 const EPOCH_OVERHEAD: f64 = 1.2;
 /// At a higher rate, a pretrained net forgets what its head was fitted to.
 const TUNING_RATE: f64 = 5e-5;
+/// MobileNetV4 was measured to learn best at about this one.
+const MOBILE_TUNING_RATE: f64 = 3e-4;
 /// Small nets learn at this multiple of their rate, because their legs are short.
 const SMALL_RATE_FACTOR: f64 = 2.0;
 /// In builds from before version 0.4.0, students are divided into so many buckets of inference time. The best of each uses its whole budget.
@@ -313,10 +315,10 @@ impl Student {
 
     /// Its learning rate in [`LEGS`].
     pub(crate) fn leg_rate(&self) -> f64 {
-        if self.is_small() {
-            SMALL_RATE_FACTOR * self.learning_rate
-        } else {
-            self.learning_rate.min(TUNING_RATE)
+        match self.net {
+            Net::Plain { .. } => SMALL_RATE_FACTOR * self.learning_rate,
+            Net::MobilenetV4ConvSmall {} => self.learning_rate.min(MOBILE_TUNING_RATE),
+            _ => self.learning_rate.min(TUNING_RATE),
         }
     }
 

@@ -120,6 +120,7 @@ impl<'a> Run<'a> {
         let (hyper, device) = (course.hyper, device::device());
         let (shape, blocks) = (feeds.train.shape(), feeds.train.blocks());
         let optimizer = Optimizer::new(&mut network, hyper)?;
+        network.freeze(feeds.train.targets.as_ref().map_or(0.0, |own| own.frozen))?;
         let moments = feeds.train.moments(feeds.window_bytes)?;
         let standard = moments.standardisation();
         let (train, validation) = (feeds.train.labels(), feeds.validation.labels());

@@ -132,6 +132,10 @@ fn a_good_head_learns_on_while_that_pays_and_small_nets_that_it_outdoes_stop() {
         let lessons = |nth: usize| all[nth].lessons.as_ref().unwrap();
         assert!(!lessons(0).features.is_empty() && matches!(all[0].start, Start::File(_)));
         assert!(lessons(3).keeps_statistics && matches!(all[3].start, Start::Weights(_)));
+        let recipes = [0, 1, 3]
+            .map(lessons)
+            .map(|own| (own.balance.is_some(), own.frozen.is_some()));
+        assert_eq!(recipes, [(true, false), (false, false), (true, true)]);
         let best = plan.findings.faster.unwrap().best.unwrap();
         assert_eq!(best.steps[0].name, "MobileNetV4, 32×32");
         assert_eq!(best.steps[0].answers, f64::from(gains[expected.len()]) / 100.0);

@@ -73,6 +73,11 @@ pub(in crate::stages) fn feeds(
         };
         let mut targets = Targets::new(&probabilities, lessons.classes, lessons.threshold)?;
         targets.keeps_statistics = lessons.keeps_statistics;
+        targets.frozen = lessons.frozen.unwrap_or(0.0);
+        targets.temperature = lessons.temperature.unwrap_or(1.0);
+        if let Some(factor) = lessons.balance {
+            targets.balance(factor)?;
+        }
         feed.targets = Some(targets);
         Ok(feed)
     };

@@ -31,7 +31,12 @@ const JUDGED: u32 = 1024;
 const SCORED: u32 = 128;
 const FITTED: u32 = 2048;
 /// A pretrained net takes about so many times as long to learn from an image as to answer it.
-const TRAINING_FACTOR: f64 = 5.0;
+const TRAINING_FACTOR: f64 = 4.0;
+/// This share of its weights, the first ones, stay as they are. They see the largest pictures, so they would take a third of that time.
+const FROZEN: f64 = 0.02;
+/// Its [`Lessons::temperature`] and [`Lessons::balance`]. Small classes would otherwise lose most, and hold the threshold up.
+const TEMPERATURE: f64 = 2.0;
+const BALANCE: f64 = 8.0;
 /// Wrong answers fall about with this power of the epochs, if a few are added to them.
 const LEARNING_POWER: f64 = 0.35;
 const ADDED_EPOCHS: f64 = 3.0;
@@ -231,6 +236,16 @@ impl Search<'_, '_, '_, '_> {
         all.min(self.faster.epochs).saturating_sub(done)
     }
 
+    /// Balance would move the probabilities to which a model's own threshold applies.
+    fn of_pretrained(&self, lessons: &Lessons) -> Lessons {
+        let has_one_class = lessons.threshold.is_none();
+        Lessons {
+            temperature: has_one_class.then_some(TEMPERATURE),
+            balance: (has_one_class && !self.runner.setup.model.rules.abstains).then_some(BALANCE),
+            ..lessons.clone()
+        }
+    }
+
     fn fit_heads<'s>(
         &mut self,
         lessons: &Lessons,
@@ -239,7 +254,7 @@ impl Search<'_, '_, '_, '_> {
         let heads = all(seen.map(|(student, features)| {
             let lessons = Lessons {
                 features,
-                ..lessons.clone()
+                ..self.of_pretrained(lessons)
             };
             let start = student
                 .weights
@@ -280,12 +295,21 @@ impl Search<'_, '_, '_, '_> {
         let epochs = ((LEGS[leg].0 * f64::from(budget)).ceil() as u32)
             .max(2)
             .min(self.faster.epochs - done);
-        let lessons = Lessons {
-            keeps_statistics: !student.is_small(),
-            ..lessons.clone()
+        let lessons = if student.is_small() {
+            lessons.clone()
+        } else {
+            Lessons {
+                keeps_statistics: true,
+                frozen: Some(FROZEN),
+                ..self.of_pretrained(lessons)
+            }
         };
         let mut task = students::training(self.runner, &lessons, student, epochs, start)?;
         task.hyper.seed = leg as u64;
+        task.hyper.warmup_epochs = task
+            .hyper
+            .warmup_epochs
+            .max(u32::from(!student.is_small() && epochs > 1));
         task.hyper.learning_rate = student.leg_rate();
         self.run(student, task, done + epochs)
     }

@@ -114,6 +114,9 @@ pub(super) fn lessons(
         mean_of: Vec::new(),
         features: Vec::new(),
         keeps_statistics: false,
+        frozen: None,
+        temperature: None,
+        balance: None,
     })
 }
 
