@@ -15,7 +15,7 @@ pub use classes::{outputs_of, served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
 pub use rules::{Blank, DetectorLoss, Parts, Rules, Scale, Scores};
 pub use settings::{Settings, Source};
-pub use students::{AUDIT_SHARE, Verdict, is_audited_in_timing, is_sure};
+pub use students::{AUDIT_SHARE, Verdict, is_audited_in_timing, is_sure, is_watched};
 
 use crate::dataset::{CLASSES_MAX, SIDE_MAX};
 use crate::digest::Digest;

@@ -59,6 +59,15 @@ def is_deferred(add: Builder, logits: str, settings: dict[str, Any], answers: li
     return add("Greater", add("Gather", listed.astype(float), add("Reshape", decision, [-1])), 0.5)
 
 
+def is_watched(add: Builder, logits: str, sure: str, watched: list[tuple[int, float]], classes: int) -> str:
+    """`is_watched` of shared/src/model/students.rs, for each image. `sure` has the confidences."""
+    most = np.full(classes, -1.0)
+    for number, own in watched:
+        most[number] = own
+    _, guesses = add.several(2, "TopK", logits, [2])
+    return add("LessOrEqual", sure, add("Gather", most, add("Gather", guesses, 1, axis=1)))
+
+
 class Steps:
     """Adds the steps of a cascade to a graph, in order."""
 
@@ -80,11 +89,17 @@ class Steps:
         images = self.images if self.left == self.all else add("Gather", self.images, self.left)
         logits = add.insert(graph, {"planes": self.image.planes(add, images, keep, self.cascade)})["logits"]
         rows = [output.of_student(add, logits, self.image.settings) for output in self.outputs]
-        is_sure = add("GreaterOrEqual", confidence(add, logits, self.image.settings), float(self.cascade["threshold"]))
-        deferred = self.deferred
+        sure = confidence(add, logits, self.image.settings)
+        is_sure = add("GreaterOrEqual", sure, float(self.cascade["threshold"]))
+        classes = max(output.width for output in self.outputs)
+        reasons = []
         if answers := self.cascade.get("deferred"):
-            classes = max(output.width for output in self.outputs)
-            is_passed = add("And", is_sure, is_deferred(add, logits, self.image.settings, answers, classes))
+            reasons.append(is_deferred(add, logits, self.image.settings, answers, classes))
+        if watched := self.cascade.get("watched"):
+            reasons.append(is_watched(add, logits, sure, watched, classes))
+        deferred = self.deferred
+        if reasons:
+            is_passed = add("And", is_sure, add("Or", reasons[0], reasons[-1]))
             deferred = add("Concat", deferred, add("Compress", self.left, is_passed, axis=0), axis=0)
         runs = self.any_left()
         if self.cascade.get("has_one_size", True):
@@ -149,7 +164,7 @@ def results_of(file: bytes, runs: list[Run]) -> list[list[Any]]:
 def drop_in_file(file: bytes, students: list[bytes], cascade: dict[str, Any], sample: list[Run]) -> bytes:
     """`cascade` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`.
 
-    It may list the answers that are `deferred` to the model, and deny that the preprocessing `has_one_size`.
+    It may list the answers that are `deferred` to the model and the classes that are `watched`, and deny that the preprocessing `has_one_size`.
     """
     settings = cascade["model"]
     if students and settings.get("whole") and not settings.get("via_input"):

@@ -249,6 +249,19 @@ class DropIn(unittest.TestCase):
                     file = drop_in(model, [X], classes=classes, cascade={"threshold": 0, "deferred": deferred}, **settings)
                     np.testing.assert_allclose(answers(file, [X])[0], expected, atol=1e-4)
 
+    def test_a_watched_second_guess_goes_to_the_model_up_to_its_confidence(self):
+        model = parsed(f"(float[n,3,16,24] x) => (float[n,4] y) {{ {BODY} y = Softmax(logits) }}", w=weights(3, 4))
+        first = softmax(answers(student(2, 4), [stored(LEVELS, 2)])[0])
+        seconds = first.argsort(1)[:, -2]
+        gaps = np.diff(np.sort(first)[:, -2:])[:, 0]
+        watched = int(np.bincount(seconds).argmax())
+        most = float(np.sort(gaps[seconds == watched])[:2].mean())
+        goes_on = (seconds == watched) & (gaps <= most)
+        self.assertEqual(goes_on.sum(), 1)
+        file = drop_in(model, [X], cascade={"threshold": 0, "watched": [[watched, most]]})
+        expected = np.where(goes_on[:, None], answers(model, [X])[0], first)
+        np.testing.assert_allclose(answers(file, [X])[0], expected, atol=1e-4)
+
     def test_outputs_that_students_cannot_give_are_left_out(self):
         model = classifier("y = Neg(logits)", "float[n,3] planes, float[n,4] y, float[n,4] logits")
         file = drop_in(model, [X])

@@ -8,7 +8,7 @@
 //!                       └▶ answer
 //! ```
 
-use imgcalc_shared::model::{Model, Verdict};
+use imgcalc_shared::model::{Model, Verdict, is_watched};
 use imgcalc_shared::package::Students;
 
 use crate::loss::{self, Difference};
@@ -23,6 +23,8 @@ pub struct Cascade {
     teacher: Option<Model>,
     /// See [`Students::deferred`].
     deferred: Vec<Vec<u16>>,
+    /// See [`Students::watched`].
+    watched: Vec<(u16, f32)>,
 }
 
 /// How far an image has come. `S` marks an image that the audit has drawn.
@@ -42,6 +44,7 @@ impl Cascade {
             thresholds: vec![students.threshold; students.keeps.len()],
             teacher: Some(model.clone()),
             deferred: students.deferred.clone(),
+            watched: students.watched.clone(),
         }
     }
 
@@ -78,18 +81,16 @@ impl Cascade {
             return Ok(Verdict::of(confidence, threshold, || false));
         };
         let probabilities = loss::probabilities(prediction, model)?;
+        let confidence = model.confidence(probabilities);
         let is_deferred = || {
-            !self.deferred.is_empty()
-                && self
-                    .deferred
-                    .binary_search(&model.decision(probabilities))
-                    .is_ok()
+            is_watched(&self.watched, model.second_guess(probabilities), confidence)
+                || !self.deferred.is_empty()
+                    && self
+                        .deferred
+                        .binary_search(&model.decision(probabilities))
+                        .is_ok()
         };
-        Ok(Verdict::of(
-            model.confidence(probabilities),
-            threshold,
-            is_deferred,
-        ))
+        Ok(Verdict::of(confidence, threshold, is_deferred))
     }
 
     /// Takes a step's answer. When an audited image ends, returns its mark, and what it would have lost without the audit.
@@ -160,6 +161,7 @@ mod tests {
             thresholds: vec![0.5; 2],
             teacher: serde_json::from_value(model).unwrap(),
             deferred,
+            watched: Vec::new(),
         }
     }
 
@@ -192,6 +194,26 @@ mod tests {
             let mut alarmed = Progress::new(None);
             alarmed.distrust_students();
             assert_eq!(walk(&cascade, alarmed, shares), (vec![2], None));
+        }
+    }
+
+    #[test]
+    fn a_watched_second_guess_goes_straight_to_the_model_up_to_its_confidence() {
+        let cascade = Cascade {
+            watched: vec![(1, 0.75)],
+            ..cascade("classifier", Vec::new())
+        };
+        for (first, steps) in [
+            (0.875, vec![0, 2]),
+            (0.9, vec![0]),
+            (0.125, vec![0]),
+            (0.6, vec![0, 1]),
+        ] {
+            assert_eq!(
+                walk(&cascade, Progress::new(None), [first, 1.0, 1.0]).0,
+                steps,
+                "{first}"
+            );
         }
     }
 

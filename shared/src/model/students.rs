@@ -22,7 +22,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// `is_deferred` says whether the answer is among [`crate::package::Students::deferred`].
+    /// `is_deferred` says whether the answer is among [`crate::package::Students::deferred`], or [`is_watched`].
     pub fn of(confidence: f32, threshold: f32, is_deferred: impl FnOnce() -> bool) -> Verdict {
         if !is_sure(confidence, threshold) {
             Verdict::Unsure
@@ -37,6 +37,13 @@ impl Verdict {
 /// Whether an early step is confident enough. A confidence that is not a number never is.
 pub fn is_sure(confidence: f32, threshold: f32) -> bool {
     confidence >= threshold
+}
+
+/// Whether a student is too little sure for its second guess; see [`crate::package::Students::watched`].
+pub fn is_watched(watched: &[(u16, f32)], second_guess: Option<u16>, confidence: f32) -> bool {
+    watched
+        .iter()
+        .any(|&(class, most)| second_guess == Some(class) && confidence <= most)
 }
 
 /// While a cascade is timed, the audit takes its share of the images at even distances, so that chance does not move the time.
@@ -99,6 +106,17 @@ impl Model {
             return counted.map(|(label, _)| label).collect();
         }
         Vec::from_iter(counted.max_by(|a, b| a.1.total_cmp(b.1)).map(|(class, _)| class))
+    }
+
+    /// The second most probable class, if the classes exclude each other.
+    pub fn second_guess(&self, probabilities: &[f32]) -> Option<u16> {
+        let best = |without: Option<u16>| {
+            let others = (0..=u16::MAX)
+                .zip(probabilities)
+                .filter(|(class, _)| Some(*class) != without);
+            others.max_by(|a, b| a.1.total_cmp(b.1)).map(|(class, _)| class)
+        };
+        best(best(None)).filter(|_| self.answer() == Answer::Class)
     }
 
     /// The classes for which an answer counts, among `width` outputs. Either side of a single label may be the rare one, so its

@@ -29,6 +29,10 @@ pub struct Students {
     /// The answers that students may not give, sorted. If the first student that is sure has one, the model gets the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deferred: Vec<Vec<u16>>,
+    /// If one of these classes is that student's [second guess](Model::second_guess), the model gets the image too, unless the
+    /// confidence is above the class's own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub watched: Vec<(u16, f32)>,
     /// The [classes](crate::model::Model::classes_in) that can raise the audit's alarm, each with the least recall.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protected: Vec<(u16, f64)>,
@@ -55,6 +59,7 @@ impl Cascade {
             changes_max,
             takes_converted,
             deferred: self.deferred.clone(),
+            watched: self.watched.clone(),
             protected: Vec::new(),
             scaled_jpeg: self.scaled_jpeg,
             recall: None,
@@ -94,6 +99,13 @@ impl Students {
         let is_class = |class: &u16| usize::from(*class) < package.classes.len().max(2);
         if !self.deferred.is_sorted() || !self.deferred.iter().flatten().all(is_class) {
             return Err("its deferred answers must be sorted, and consist of its classes".into());
+        }
+        if !self
+            .watched
+            .iter()
+            .all(|(class, most)| is_class(class) && (0.0..=1.0).contains(most))
+        {
+            return Err("it can watch only its own classes, with confidences from 0 to 1".into());
         }
         let is_recall = |recall: f64| recall > 0.0 && recall < 1.0;
         let detects = model.is_some_and(|model| model.kind.detects());

@@ -137,6 +137,9 @@ pub struct Cascade {
     /// See [`crate::package::Students::deferred`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deferred: Vec<ModelAnswer>,
+    /// See [`crate::package::Students::watched`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub watched: Vec<(u16, f32)>,
     /// See [`crate::package::Students::scaled_jpeg`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scaled_jpeg: bool,
@@ -247,6 +250,7 @@ impl FasterStep {
             (FasterStep::Compare { steps, .. }, Outcome::Compared(found)) => {
                 steps.iter().zip(&found.rows).all(|(step, row)| {
                     row.confidences.len() == step.confidences(images)
+                        && [0, row.confidences.len()].contains(&row.second_guesses.len())
                         && row.confidences.iter().all(|own| (0.0..=1.0).contains(own))
                 })
             }

@@ -147,6 +147,9 @@ pub struct Changes {
     /// A student's confidence in each image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confidences: Vec<f32>,
+    /// Its [second guess](crate::model::Model::second_guess) for each. Tasks that version 0.3 could have planned get none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub second_guesses: Vec<u16>,
     /// For mAP, what is found in each image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hits: Vec<Vec<Hit>>,

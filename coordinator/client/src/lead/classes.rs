@@ -65,6 +65,16 @@ pub(super) fn deferred(answers: &[Vec<String>]) -> Option<String> {
     })
 }
 
+/// `None` if one confidence serves all classes.
+pub(super) fn watched(classes: &[String]) -> Option<String> {
+    (!classes.is_empty()).then(|| {
+        format!(
+            "To spare some classes, a student must be surer if its second guess is {}.",
+            listed(classes.iter().map(|class| quoted(class)))
+        )
+    })
+}
+
 /// How many test images the proofs need; `None` if these `images` suffice.
 pub(super) fn lacking(protection: Option<&Protection>, images: u32) -> Option<String> {
     let lacking = &protection?.lacking;

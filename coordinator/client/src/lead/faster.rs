@@ -202,6 +202,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
     );
     lines.extend(best.classes.iter().map(classes::measured));
     lines.extend(classes::deferred(&best.deferred));
+    lines.extend(classes::watched(&best.watched));
     lines.extend(obstacle(found));
     lines.extend(
         best.worst_class

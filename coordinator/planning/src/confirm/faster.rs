@@ -223,6 +223,9 @@ pub struct Proved {
     /// The names of the classes in each of [`Cascade::deferred`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deferred: Vec<Vec<String>>,
+    /// Those of [`Cascade::watched`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub watched: Vec<String>,
     /// The limit of the audit: a share of all images that students answer otherwise than the last step would.
     pub changes_max: f64,
 }

@@ -14,7 +14,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use imgcalc_shared::model::Answer;
+use imgcalc_shared::model::{Answer, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Clustering, firsts};
@@ -255,11 +255,16 @@ impl ClassRule {
             .map(|&class| classes[usize::from(class)].clone());
         let mean = classes.iter().map(|own| own.images.len()).sum::<usize>() as f64 / classes.len() as f64;
         let is_rare = |own: &&Pool| own.images.len() as f64 <= RARE * mean && own.recall >= usual;
+        let mut detected = setup.model.detected.clone();
+        if setup.model.kind == Kind::Torchvision && detected.is_empty() && count(&0) == 0 {
+            // Its class 0 is the background.
+            detected.extend(1..=last);
+        }
         Some(ClassRule {
             proofs: [others].into_iter().chain(named).collect(),
             rare: Pool::joined(Scope::All, usual, classes.iter().filter(is_rare)),
             classes,
-            detected: setup.model.detected.clone(),
+            detected,
             groups: groups.into(),
             groups_count_once: request.groups_count_once(),
         })
@@ -298,15 +303,22 @@ impl ClassRule {
             let own = &self.classes[usize::from(class)];
             let is_much = 2.0 * lost > (1.0 - own.recall) * own.images.len() as f64 + 1e-9;
             // A named class has to pass its proof, so its first loss on the images for choosing is a warning.
-            let is_named = self.proofs[1..].iter().any(|named| named.classes == own.classes);
             !rare.is_kept() && self.rare.classes.contains(&class)
-                || is_much && (is_named || lost >= LOST_MIN) && !self.measured(own, losses, Z).holds
+                || is_much
+                    && (self.is_named(class) || lost >= LOST_MIN)
+                    && !self.measured(own, losses, Z).holds
         };
         by_class(losses)
             .into_iter()
             .filter(is_endangered)
             .map(|(class, _)| class)
             .collect()
+    }
+
+    pub(crate) fn is_named(&self, class: u16) -> bool {
+        self.proofs[1..]
+            .iter()
+            .any(|named| named.classes.contains(&class))
     }
 
     /// The classes that lose more than is allowed, and not just by an image or two.

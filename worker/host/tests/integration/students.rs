@@ -84,6 +84,7 @@ pub fn described(kind: Kind, takes_converted: bool) -> Package {
             changes_max: 0.01,
             takes_converted,
             deferred: Vec::new(),
+            watched: Vec::new(),
             protected: Vec::new(),
             scaled_jpeg: false,
         }),

@@ -58,6 +58,7 @@ pub fn write(args: &Args) -> anyhow::Result<Option<Value>> {
         "keeps": cascade.keeps,
         "threshold": cascade.threshold,
         "deferred": cascade.deferred,
+        "watched": cascade.watched,
     });
     let file = python::drop_in(
         &variants::file(&base, &model, &cascade.last)?,

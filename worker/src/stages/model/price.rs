@@ -130,6 +130,7 @@ fn open(
         changes_max: 0.5,
         takes_converted: !task.model.kind.detects(),
         deferred: Vec::new(),
+        watched: Vec::new(),
         protected: Vec::new(),
         recall: None,
         scaled_jpeg: matches!(steps[0], CascadeStep::ScaledStudent(_)),

@@ -77,6 +77,9 @@ pub(super) fn each(
     } else {
         vec![Bytes::new(); originals.len()]
     };
+    let has_scaled_student = rows
+        .iter()
+        .any(|row| matches!(row, Row::Step(CascadeStep::ScaledStudent(_))));
     let encoded = encoders.iter().flat_map(|(encoder, at_once)| {
         let parts = originals.chunks(*at_once).zip(files.chunks(*at_once));
         parts.map(move |(originals, files)| encoder.encode(model, originals, files))
@@ -107,9 +110,11 @@ pub(super) fn each(
                     Row::Step(CascadeStep::Student(file) | CascadeStep::ScaledStudent(file)) => {
                         let all = student(loaded, model, file)?.predict_all(&input.planes)?;
                         for own in &all {
+                            let shares = loss::probabilities(own, model)?;
+                            changes.confidences.push(model.confidence(shares).clamp(0.0, 1.0));
                             changes
-                                .confidences
-                                .push(model.confidence(loss::probabilities(own, model)?).clamp(0.0, 1.0));
+                                .second_guesses
+                                .extend(model.second_guess(shares).filter(|_| has_scaled_student));
                         }
                         all.into_iter().map(|own| loss::as_model(own, model)).collect()
                     }

@@ -5,8 +5,9 @@
 //! certainty all candidates that hold are within the limit, and any of them may be taken. On source files, a candidate must hold both
 //! with scaled and with full decoding. That adds no risk, because one that breaks the limit in either way has to pass that test.
 //!
-//! Students leave to the model the answers behind which they hide a class. Those that the images for choosing show are part of the
-//! sequence. Those that only the unseen images show are added to a candidate that already holds, which must then hold again.
+//! Students leave to the model the answers behind which they hide a class, or only the less sure ones that have it as their second guess.
+//! What the images for choosing show of this is part of the sequence. What only the unseen images show is added to a candidate that already
+//! holds, which must then hold again.
 
 use std::collections::BTreeSet;
 
@@ -78,16 +79,17 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     let expected = boldest
         .min_by(|a, b| cost(a).total_cmp(&cost(b)))
         .unwrap_or_default();
+    let tested = without_doubtful_watches(sample, &expected);
     let behind = |last: usize| {
-        let is_fallback = last < expected.last && !expected.students.is_empty();
-        within(
-            sample,
-            &Candidate {
-                last,
-                ..expected.clone()
-            },
-            risk * if is_fallback { FALLBACK_SHARE } else { RISK_MAX },
-        )
+        let steps = Candidate {
+            last,
+            ..tested.clone()
+        };
+        if last < expected.last && !expected.students.is_empty() {
+            within(sample, &steps, risk * FALLBACK_SHARE, Sample::risk)
+        } else {
+            within(sample, &steps, risk * RISK_MAX, Sample::hoped_risk)
+        }
     };
     Sequence {
         candidates: lasts.flat_map(behind).collect(),
@@ -95,25 +97,45 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     }
 }
 
-/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, and with deferred answers.
+/// With few images, the guard objects to many classes by chance. So it is left to the unseen images, unless a proof may depend on the class.
+fn without_doubtful_watches(sample: &Sample, cascade: &Candidate) -> Candidate {
+    let mut own = Candidate {
+        watched: Vec::new(),
+        ..cascade.clone()
+    };
+    if let Some(rule) = &sample.rule {
+        let fragile = rule.fragile(&sample.lost(&own, Path::Source));
+        let is_needed = |(class, _): &&(u16, f32)| rule.is_named(*class) || fragile.contains(class);
+        own.watched.extend(cascade.watched.iter().filter(is_needed));
+    }
+    own
+}
+
+/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, with watched classes, and with deferred answers.
 fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
     let spares = |cascade: &Candidate| sample.spares_classes(cascade, Path::Source);
     let mut found = Vec::new();
     for _ in 0..=DEFERRALS_MAX {
-        let all = within(sample, &steps, risk);
+        let all = within(sample, &steps, risk, Sample::hoped_risk);
         let Some(lowest) = all.last() else { break };
         if spares(lowest) {
             found.push(lowest.clone());
             break;
         }
         found.extend(all[..all.partition_point(spares)].last().cloned());
+        found.extend(sample.watching(lowest, Path::Source, &BTreeSet::new()));
         steps = sample.deferring(lowest, Path::Source, 1);
     }
     found
 }
 
 /// The last step alone, to which a host falls back, and then all these steps at falling thresholds.
-fn within(sample: &Sample, steps: &Candidate, risk: f64) -> Vec<Candidate> {
+fn within(
+    sample: &Sample,
+    steps: &Candidate,
+    risk: f64,
+    risk_of: fn(&Sample, &Candidate) -> f64,
+) -> Vec<Candidate> {
     let alone = Candidate {
         last: steps.last,
         ..Candidate::default()
@@ -132,7 +154,7 @@ fn within(sample: &Sample, steps: &Candidate, risk: f64) -> Vec<Candidate> {
         judged.thresholds().collect()
     };
     thresholds.dedup();
-    thresholds.truncate(thresholds.partition_point(|&threshold| sample.risk(&at(threshold)) <= risk));
+    thresholds.truncate(thresholds.partition_point(|&threshold| risk_of(sample, &at(threshold)) <= risk));
     [alone]
         .into_iter()
         .chain(thresholds.into_iter().map(at))
@@ -175,17 +197,9 @@ impl<'a> Proof<'a> {
             .filter_map(|cascade| Some(sample.rule.as_ref()?.fragile(&sample.lost(cascade, Path::Source))))
             .flatten()
             .collect();
-        let keeps_fragile = |cascade: &Candidate, path: Path| {
-            let lost = sample.lost(cascade, path);
-            sample
-                .rule
-                .iter()
-                .all(|rule| fragile.iter().all(|&class| rule.keeps(class, &lost)))
-        };
         let guarded = |all: &[Candidate], paths: &[Path]| {
             all.iter()
-                .filter_map(|cascade| untested.guarded(cascade, paths))
-                .filter(|cascade| paths.iter().all(|&path| keeps_fragile(cascade, path)))
+                .flat_map(|cascade| untested.guarded(cascade, paths, &fragile))
                 .collect()
         };
         Proof {
@@ -205,17 +219,26 @@ impl<'a> Proof<'a> {
             })
     }
 
-    /// A cascade that holds, with the deferred answers that the guard needs; `None` if none suffice.
-    fn guarded(&self, cascade: &Candidate, paths: &[Path]) -> Option<Candidate> {
+    /// A cascade that holds, with what the guard needs: deferred answers, or watched classes. Empty if neither suffices.
+    fn guarded(&self, cascade: &Candidate, paths: &[Path], fragile: &BTreeSet<u16>) -> Vec<Candidate> {
         let sample = self.sample;
-        if paths.iter().all(|&path| sample.spares_classes(cascade, path)) {
-            return Some(cascade.clone());
+        let spares =
+            |own: &Candidate, path: Path| sample.unspared(&sample.lost(own, path), fragile).is_empty();
+        if paths.iter().all(|&path| spares(cascade, path)) {
+            return vec![cascade.clone()];
         }
-        let wider = paths.iter().fold(cascade.clone(), |own, &path| {
+        let deferring = paths.iter().fold(cascade.clone(), |own, &path| {
             sample.deferring(&own, path, HIDDEN_MIN)
         });
-        let passes = |&path: &Path| sample.spares_classes(&wider, path) && self.holds(&wider, path);
-        paths.iter().all(passes).then_some(wider)
+        let watching = paths
+            .iter()
+            .try_fold(cascade.clone(), |own, &path| sample.watching(&own, path, fragile));
+        let passes = |own: &Candidate| {
+            paths
+                .iter()
+                .all(|&path| spares(own, path) && self.holds(own, path))
+        };
+        [deferring].into_iter().chain(watching).filter(passes).collect()
     }
 
     fn z(&self) -> f64 {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use imgcalc_shared::model::Verdict;
+use imgcalc_shared::model::{Verdict, is_watched};
 use imgcalc_shared::task::{Answers, Bits, ModelAnswer, StepCost};
 
 use super::price::Usage;
@@ -33,6 +33,8 @@ pub(crate) struct Sample {
     pub(crate) usage: Usage,
     /// Whether thresholds get closer as fewer images are left. Builds from before version 0.4.0 have one for each hundredth.
     pub(crate) has_fine_thresholds: bool,
+    /// See [`Sample::hoped_risk`]; `None` unless the images have labels.
+    pub(crate) changes_per_risk: Option<f64>,
 }
 
 #[derive(Clone)]
@@ -43,6 +45,8 @@ pub(crate) struct StepAnswers {
     pub(crate) lost: Vec<Loss>,
     /// Empty for a last step.
     pub(crate) confidences: Vec<f32>,
+    /// One for each confidence, or none.
+    pub(crate) second_guesses: Vec<u16>,
     pub(crate) keep: u16,
     pub(crate) cost: StepCost,
 }
@@ -54,7 +58,16 @@ pub(crate) struct Candidate {
     pub(crate) threshold: f32,
     /// See [`imgcalc_shared::package::Students::deferred`].
     pub(crate) deferred: BTreeSet<ModelAnswer>,
+    /// See [`imgcalc_shared::package::Students::watched`].
+    pub(crate) watched: Vec<(u16, f32)>,
     pub(crate) last: usize,
+}
+
+impl Candidate {
+    /// Whether the last step gets any image of which a student is sure.
+    fn defers(&self) -> bool {
+        !self.deferred.is_empty() || !self.watched.is_empty()
+    }
 }
 
 /// The files that a cascade gets.
@@ -114,8 +127,13 @@ impl Sample {
     pub(super) fn answering(&self, cascade: &Candidate, path: Path, image: usize) -> usize {
         for (step, &at) in cascade.students.iter().enumerate() {
             let student = self.student(at, path);
-            let is_deferred = || cascade.deferred.contains(&student.said[image]);
-            match Verdict::of(student.confidences[image], cascade.threshold, is_deferred) {
+            let confidence = student.confidences[image];
+            let second_guess = student.second_guesses.get(image).copied();
+            let is_deferred = || {
+                cascade.deferred.contains(&student.said[image])
+                    || is_watched(&cascade.watched, second_guess, confidence)
+            };
+            match Verdict::of(confidence, cascade.threshold, is_deferred) {
                 Verdict::Unsure => {}
                 Verdict::Final => return step,
                 Verdict::Deferred => break,
@@ -145,7 +163,7 @@ impl Sample {
         let mut shares = self
             .judged_steps(cascade, Path::Source)
             .reached(cascade.threshold);
-        if !cascade.deferred.is_empty() {
+        if cascade.defers() {
             shares[cascade.students.len()] = self.answered(cascade, cascade.students.len());
         }
         shares
@@ -163,7 +181,7 @@ impl Sample {
     /// Which of them are right; `None` if [`Cascade::answers`] cannot tell. Such a cascade counts as losing everything.
     pub(crate) fn judged(&self, cascade: &Candidate, path: Path) -> Option<Answers> {
         let mut answers = self.judged_steps(cascade, path).answers(cascade.threshold)?;
-        if !cascade.deferred.is_empty()
+        if cascade.defers()
             && let Answers::Classes { right, .. } = &mut answers
         {
             let all: Vec<bool> = self
@@ -211,6 +229,63 @@ impl Sample {
         hidden.retain(|_, groups| groups.len() >= images_min);
         wider.deferred.extend(hidden.into_keys().cloned());
         wider
+    }
+
+    /// The classes among these losses for which the guard objects. The `fragile` ones get its stricter rule.
+    pub(super) fn unspared(&self, lost: &[Loss], fragile: &BTreeSet<u16>) -> BTreeSet<u16> {
+        let Some(rule) = &self.rule else {
+            return BTreeSet::new();
+        };
+        let mut classes = rule.endangered(lost);
+        classes.extend(fragile.iter().filter(|&&class| !rule.keeps(class, lost)));
+        classes
+    }
+
+    /// The same cascade, which watches each [unspared](Sample::unspared) class up to the least confidence that spares it. `None` if
+    /// too few of its lost images have it as their second guess.
+    pub(super) fn watching(
+        &self,
+        cascade: &Candidate,
+        path: Path,
+        fragile: &BTreeSet<u16>,
+    ) -> Option<Candidate> {
+        let doubt = |loss: &Loss| {
+            let at = cascade.students.get(self.answering(cascade, path, loss.image))?;
+            let student = self.student(*at, path);
+            (*student.second_guesses.get(loss.image)? == loss.class).then(|| student.confidences[loss.image])
+        };
+        let mut watched: BTreeMap<u16, f32> = cascade.watched.iter().copied().collect();
+        let mut lost = self.lost(cascade, path);
+        loop {
+            let unspared = self.unspared(&lost, fragile);
+            if unspared.is_empty() {
+                return Some(Candidate {
+                    watched: watched.into_iter().collect(),
+                    ..cascade.clone()
+                });
+            }
+            for class in unspared {
+                let own = |loss: &Loss| (loss.class == class).then(|| doubt(loss)).flatten();
+                let least = lost.iter().filter_map(own).min_by(f32::total_cmp)?;
+                lost.retain(|loss| own(loss).is_none_or(|confidence| confidence > least));
+                watched.insert(class, least);
+            }
+        }
+    }
+
+    /// [`Sample::risk`], unless the students change so few answers that it will probably be lower on new images. The model may have
+    /// learned from these, and then it is right in nearly every dispute.
+    pub(super) fn hoped_risk(&self, cascade: &Candidate) -> f64 {
+        let risk = self.risk(cascade);
+        let Some(ratio) = self.changes_per_risk else {
+            return risk;
+        };
+        let alone = Candidate {
+            last: cascade.last,
+            ..Candidate::default()
+        };
+        let changes = self.changes(cascade, Path::Source, &self.lasts[cascade.last]);
+        risk.min(self.risk(&alone) + changes as f64 / self.images.len() as f64 / ratio)
     }
 
     /// The number of images that the cascade answers otherwise than this step.

@@ -1,7 +1,8 @@
 //! Whole builds in which a class is rare.
 
 use imgcalc_shared::model::{DetectorLoss, Kind};
-use imgcalc_shared::task::{CascadeStep, FasterStep, ModelStep, Outcome, Task};
+use imgcalc_shared::task::{CascadeStep, Changes, FasterStep, ModelStep, Outcome, Task};
+use std::ops::Range;
 
 use super::model::resolved;
 use crate::build::Build;
@@ -32,6 +33,15 @@ fn unmeasured(mut build: Build) -> Build {
 
 /// Students, int8 and formats give the second of an image's answers in place of the first. Ordinary files change nothing.
 fn findings(build: &Build, answers: impl Fn(u32) -> [Vec<u16>; 2]) -> Findings {
+    findings_with(build, answers, |_, _| {})
+}
+
+/// `doubt` changes the students' rows for some images.
+fn findings_with(
+    build: &Build,
+    answers: impl Fn(u32) -> [Vec<u16>; 2],
+    doubt: impl Fn(&mut Changes, Range<u32>),
+) -> Findings {
     let made_up = |task: &Task| {
         let mut result = outcome(task);
         if let (Task::Model(task), Outcome::Compared(found)) = (task, &mut result) {
@@ -60,6 +70,9 @@ fn findings(build: &Build, answers: impl Fn(u32) -> [Vec<u16>; 2]) -> Findings {
                 .filter(|(_, is_blind)| *is_blind)
             {
                 row.distance = 0.5;
+                if !row.confidences.is_empty() {
+                    doubt(row, task.images.clone());
+                }
                 for image in task.images.clone() {
                     let [before, after] = answers(image);
                     if before != after {
@@ -109,6 +122,38 @@ fn students_leave_the_look_alikes_of_a_rare_class_to_the_model() {
             (0.005, None)
         );
     }
+}
+
+#[test]
+fn a_class_that_is_the_second_guess_costs_only_the_less_sure_answers() {
+    // Of the images that look like a, only those of b and as many others have a confidence of 0.6.
+    let build = build(STUDENT);
+    let is_rare = |image: u32| image >= 750 && image.is_multiple_of(200);
+    let is_doubted = |image: u32| is_rare(image) || image % 200 == 1;
+    let found = findings_with(&build, hidden(is_rare), |row, images| {
+        row.confidences = images
+            .clone()
+            .map(|image| {
+                if is_doubted(image) {
+                    0.6
+                } else if image % 10 == 2 {
+                    0.5
+                } else {
+                    0.9
+                }
+            })
+            .collect();
+        row.second_guesses = images
+            .map(|image| u16::from(is_rare(image) || image % 10 == 1))
+            .collect();
+    });
+    let best = found.faster.unwrap().best.unwrap();
+    assert_eq!(
+        (best.watched, best.cascade.watched),
+        (vec!["b".into()], vec![(1, 0.6)])
+    );
+    assert!(best.deferred.is_empty());
+    assert_eq!((best.steps[1].answers, best.on_source.changed), (0.01, 0.0));
 }
 
 #[test]

@@ -24,6 +24,8 @@ enum Sight {
     Misses(f64),
     /// It takes the class for any other.
     Scatters,
+    /// It sees the class so dimly that it gives a third of it to the look-alike.
+    Dimly,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +44,7 @@ struct Image {
     model: u16,
     int8: u16,
     student: u16,
+    second_guess: u16,
     confidence: f32,
 }
 
@@ -56,10 +59,11 @@ impl World {
         let apparent = match self.sight {
             Sight::Misses(share) if is_rare && unit() < share => 0,
             Sight::Scatters => other,
-            Sight::Sees | Sight::Misses(_) => model,
+            Sight::Sees | Sight::Dimly | Sight::Misses(_) => model,
         };
         let distance = (2.0 + random.normal()).abs();
         let [truth, int8, student] = [0.4, 0.1, 0.8].map(|noise| distance + noise * random.normal());
+        let student = student - 1.5 * f64::from(is_rare && self.sight == Sight::Dimly);
         let side = |class: u16, seen: f64| (class + u16::from(seen < 0.0)) % self.classes;
         Image {
             truth: if self.is_labelled {
@@ -70,6 +74,7 @@ impl World {
             model,
             int8: side(model, int8),
             student: side(apparent, student),
+            second_guess: side(apparent, -student),
             confidence: student.abs() as f32,
         }
     }
@@ -166,6 +171,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
             .flat_map(|(at, image)| Loss::between(at, &[image.model], &[of(image)]))
             .collect(),
         confidences: images.iter().map(|image| image.confidence).collect(),
+        second_guesses: images.iter().map(|image| image.second_guess).collect(),
         keep: 1,
         cost: StepCost {
             net: BatchTimes::each(net_us),
@@ -193,6 +199,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
         converted: Vec::new(),
         usage: Usage::SINGLE,
         has_fine_thresholds: true,
+        changes_per_risk: (!build.confirm.as_ref().unwrap().counts_changes()).then_some(3.0),
     }
 }
 
@@ -227,6 +234,10 @@ fn all_stated_limits_together_are_broken_in_at_most_one_run_of_twenty() {
             World {
                 sight: Sight::Misses(0.22),
                 is_named: true,
+                ..plain
+            },
+            World {
+                sight: Sight::Dimly,
                 ..plain
             },
             World { burst: 24, ..plain },

@@ -41,6 +41,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
                 right: Bits::of(&right),
             },
             confidences: own.iter().map(|value| value.abs() as f32).collect(),
+            second_guesses: Vec::new(),
             cost: StepCost {
                 first_us: 60.0,
                 later_us: 1.0,
@@ -59,6 +60,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
         lasts_on_pixels: Vec::new(),
         usage: Usage::SINGLE,
         has_fine_thresholds: true,
+        changes_per_risk: None,
         images: (0..images).collect(),
         truth,
         rule: None,

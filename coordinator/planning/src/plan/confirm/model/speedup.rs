@@ -222,6 +222,11 @@ impl Steps {
                 .map(|&at| own[at].after.as_ref().unwrap_or(&own[at].before).clone())
                 .collect();
             let confidences: Vec<f32> = run.rows.iter().flat_map(|row| row.confidences.clone()).collect();
+            let second_guesses: Vec<u16> = run
+                .rows
+                .iter()
+                .flat_map(|row| row.second_guesses.clone())
+                .collect();
             let judged = if faster.labels.is_empty() {
                 run.evaluated(setup).answers
             } else {
@@ -241,6 +246,11 @@ impl Steps {
                     .iter()
                     .filter_map(|&at| confidences.get(at).copied())
                     .collect(),
+                second_guesses: if second_guesses.len() == order.len() {
+                    order.iter().map(|&at| second_guesses[at]).collect()
+                } else {
+                    Vec::new()
+                },
                 keep: self
                     .trials
                     .finished
@@ -249,6 +259,7 @@ impl Steps {
                 cost: self.costs.get(nth).cloned().unwrap_or_default(),
             }
         });
+        let request = runner.confirming.request;
         let on_pixels = usize::from(faster.is_measured);
         Sample {
             students: each.by_ref().take(self.files.len()).collect(),
@@ -258,8 +269,13 @@ impl Steps {
             converted: each.collect(),
             usage: self.usage,
             has_fine_thresholds: faster.is_measured,
+            changes_per_risk: (faster.is_measured
+                && !request.counts_changes()
+                && !setup.outputs.is_empty()
+                && setup.model.has_probabilities())
+            .then(|| CHANGES_PER_LOSS * request.lose / request.search_loss()),
             images: order.iter().map(|&at| answers[at].image).collect(),
-            rule: ClassRule::new(setup, runner.confirming.request, &had, &groups),
+            rule: ClassRule::new(setup, request, &had, &groups),
             groups,
             truth,
         }
@@ -328,6 +344,7 @@ impl Steps {
                     .collect(),
                 threshold: cascade.threshold,
                 deferred: cascade.deferred.iter().cloned().collect(),
+                watched: cascade.watched.clone(),
                 scaled_jpeg: !tested.students_on_pixels.is_empty() && !cascade.students.is_empty(),
                 last: self.lasts[cascade.last].clone(),
             },
@@ -354,6 +371,11 @@ impl Steps {
                     let classes = setup.model.classes_in(answer, setup.width as usize);
                     classes.iter().map(|&class| setup.counted_class(class)).collect()
                 })
+                .collect(),
+            watched: cascade
+                .watched
+                .iter()
+                .map(|&(class, _)| setup.class(class))
                 .collect(),
             changes_max: tested
                 .source_paths()
