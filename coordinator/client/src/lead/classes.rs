@@ -69,7 +69,7 @@ pub(super) fn deferred(answers: &[Vec<String>]) -> Option<String> {
 pub(super) fn watched(classes: &[String]) -> Option<String> {
     (!classes.is_empty()).then(|| {
         format!(
-            "To spare some classes, a student must be surer if its second guess is {}.",
+            "To spare some classes, a student must be surer if one of them is its second guess: {}.",
             listed(classes.iter().map(|class| quoted(class)))
         )
     })

@@ -210,7 +210,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
             .filter(|_| best.classes.is_none())
             .map(|class| {
                 format!(
-                    "The class that loses most is {}, with {} of {} images.",
+                    "The class that loses most is “{}”: {} of its {} images.",
                     printable(&class.name),
                     class.lost,
                     class.images
@@ -219,7 +219,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
     );
     lines.push(match &best.converted {
         Some(own) if !best.pays_to_convert() => format!(
-            "Keep your files: converted ones make it {:.1}× as fast, which is not clearly more.",
+            "Keep your files: converted ones make it {:.1}× as fast, which is not worth converting them.",
             own.speedup
         ),
         Some(own) => format!(
@@ -321,7 +321,7 @@ pub fn about_labels(found: &Speedup) -> Option<String> {
         found.obstacle.is_some() && found.best.iter().all(|best| best.deferred.is_empty());
     if hoped * WORTHWHILE < proved || is_held_by_a_class {
         return Some(format!(
-            "Labels would probably not make it faster. {images} of them would prove its accuracy instead."
+            "Labels would probably not make it faster. To prove its accuracy instead, label the disputed images ({images})."
         ));
     }
     Some(format!(

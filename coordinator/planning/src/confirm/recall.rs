@@ -315,7 +315,23 @@ impl ClassRule {
             .collect()
     }
 
-    pub(crate) fn is_named(&self, class: u16) -> bool {
+    /// Whether each endangered class was counted within its recall, and is not named.
+    pub(crate) fn only_guard_objects(&self, losses: &[Loss]) -> bool {
+        self.endangered(losses).into_iter().all(|class| {
+            !self.is_named(class) && self.kept_share(class, losses) >= self.classes[usize::from(class)].recall
+        })
+    }
+
+    pub(crate) fn kept_share(&self, class: u16, losses: &[Loss]) -> f64 {
+        let lost: f64 = losses
+            .iter()
+            .filter(|loss| loss.class == class)
+            .map(|loss| loss.share)
+            .sum();
+        1.0 - lost / self.classes[usize::from(class)].images.len() as f64
+    }
+
+    fn is_named(&self, class: u16) -> bool {
         self.proofs[1..]
             .iter()
             .any(|named| named.classes.contains(&class))

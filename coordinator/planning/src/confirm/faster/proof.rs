@@ -5,9 +5,9 @@
 //! certainty all candidates that hold are within the limit, and any of them may be taken. On source files, a candidate must hold both
 //! with scaled and with full decoding. That adds no risk, because one that breaks the limit in either way has to pass that test.
 //!
-//! Students leave to the model the answers behind which they hide a class, or only the less sure ones that have it as their second guess.
-//! What the images for choosing show of this is part of the sequence. What only the unseen images show is added to a candidate that already
-//! holds, which must then hold again.
+//! Students leave to the model the answers behind which they hide a class. Those that the images for choosing show are part of the
+//! sequence. Those that only the unseen images show are added to a candidate that already holds, which must then hold again. So are
+//! watched classes, for whose thresholds the images for choosing are too few.
 
 use std::collections::BTreeSet;
 
@@ -79,11 +79,11 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     let expected = boldest
         .min_by(|a, b| cost(a).total_cmp(&cost(b)))
         .unwrap_or_default();
-    let tested = without_doubtful_watches(sample, &expected);
     let behind = |last: usize| {
         let steps = Candidate {
             last,
-            ..tested.clone()
+            watched: Vec::new(),
+            ..expected.clone()
         };
         if last < expected.last && !expected.students.is_empty() {
             within(sample, &steps, risk * FALLBACK_SHARE, Sample::risk)
@@ -95,20 +95,6 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
         candidates: lasts.flat_map(behind).collect(),
         expected,
     }
-}
-
-/// With few images, the guard objects to many classes by chance. So it is left to the unseen images, unless a proof may depend on the class.
-fn without_doubtful_watches(sample: &Sample, cascade: &Candidate) -> Candidate {
-    let mut own = Candidate {
-        watched: Vec::new(),
-        ..cascade.clone()
-    };
-    if let Some(rule) = &sample.rule {
-        let fragile = rule.fragile(&sample.lost(&own, Path::Source));
-        let is_needed = |(class, _): &&(u16, f32)| rule.is_named(*class) || fragile.contains(class);
-        own.watched.extend(cascade.watched.iter().filter(is_needed));
-    }
-    own
 }
 
 /// These steps at the lowest threshold that is within the risk and spares the classes: as they are, with watched classes, and with deferred answers.
@@ -123,7 +109,15 @@ fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
             break;
         }
         found.extend(all[..all.partition_point(spares)].last().cloned());
-        found.extend(sample.watching(lowest, Path::Source, &BTreeSet::new()));
+        // The sequence has no watched classes, so its proofs must do without.
+        let lost = sample.lost(lowest, Path::Source);
+        if sample
+            .rule
+            .as_ref()
+            .is_some_and(|rule| rule.only_guard_objects(&lost))
+        {
+            found.extend(sample.watching(lowest, Path::Source, &BTreeSet::new()));
+        }
         steps = sample.deferring(lowest, Path::Source, 1);
     }
     found

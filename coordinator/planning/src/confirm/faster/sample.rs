@@ -12,6 +12,8 @@ use crate::confirm::recall::{ClassRule, Loss};
 
 /// An answer that a cascade corrects makes up for this much of one that it spoils. The choice among many cascades favours lucky ones.
 const GAIN_WEIGHT: f64 = 0.8;
+/// A class is watched only if students keep this share of it anyway. Otherwise, new images would get past the threshold that a few have set.
+const SEEN_MIN: f64 = 0.5;
 
 /// All lists have the order of [`Answers::Classes`].
 pub(crate) struct Sample {
@@ -242,7 +244,7 @@ impl Sample {
     }
 
     /// The same cascade, which watches each [unspared](Sample::unspared) class up to the least confidence that spares it. `None` if
-    /// too few of its lost images have it as their second guess.
+    /// too few of its lost images have it as their second guess, or if the students overlook it.
     pub(super) fn watching(
         &self,
         cascade: &Candidate,
@@ -265,6 +267,9 @@ impl Sample {
                 });
             }
             for class in unspared {
+                if self.rule.as_ref()?.kept_share(class, &lost) < SEEN_MIN {
+                    return None;
+                }
                 let own = |loss: &Loss| (loss.class == class).then(|| doubt(loss)).flatten();
                 let least = lost.iter().filter_map(own).min_by(f32::total_cmp)?;
                 lost.retain(|loss| own(loss).is_none_or(|confidence| confidence > least));

@@ -125,35 +125,50 @@ fn students_leave_the_look_alikes_of_a_rare_class_to_the_model() {
 }
 
 #[test]
-fn a_class_that_is_the_second_guess_costs_only_the_less_sure_answers() {
-    // Of the images that look like a, only those of b and as many others have a confidence of 0.6.
-    let build = build(STUDENT);
-    let is_rare = |image: u32| image >= 750 && image.is_multiple_of(200);
-    let is_doubted = |image: u32| is_rare(image) || image % 200 == 1;
-    let found = findings_with(&build, hidden(is_rare), |row, images| {
-        row.confidences = images
-            .clone()
-            .map(|image| {
-                if is_doubted(image) {
-                    0.6
-                } else if image % 10 == 2 {
-                    0.5
-                } else {
-                    0.9
-                }
-            })
-            .collect();
+fn a_class_that_students_mostly_see_is_watched_and_one_that_they_overlook_is_not() {
+    // They take b for a in one test image of 200, and are as sure of as many images of a. They are less sure of a tenth of all.
+    let is_lost = |image: u32| image >= 750 && image.is_multiple_of(200);
+    let doubt = |row: &mut Changes, images: Range<u32>| {
+        let confidence = |image: u32| match image % 10 {
+            _ if is_lost(image) || image % 200 == 1 => 0.6,
+            2 => 0.5,
+            _ => 0.9,
+        };
+        row.confidences = images.clone().map(confidence).collect();
         row.second_guesses = images
-            .map(|image| u16::from(is_rare(image) || image % 10 == 1))
+            .map(|image| u16::from(is_lost(image) || image % 10 == 1))
             .collect();
-    });
-    let best = found.faster.unwrap().best.unwrap();
+    };
+    let best = |seen: u32| {
+        let answers = |image: u32| {
+            if (3..3 + seen).contains(&(image % 200)) {
+                [vec![1], vec![1]]
+            } else {
+                hidden(is_lost)(image)
+            }
+        };
+        findings_with(&build(STUDENT), answers, doubt)
+            .faster
+            .unwrap()
+            .best
+            .unwrap()
+    };
+    let watching = best(3);
+    assert_eq!(watching.watched, ["b"]);
     assert_eq!(
-        (best.watched, best.cascade.watched),
-        (vec!["b".into()], vec![(1, 0.6)])
+        (watching.cascade.watched, watching.deferred.len()),
+        (vec![(1, 0.6)], 0)
     );
-    assert!(best.deferred.is_empty());
-    assert_eq!((best.steps[1].answers, best.on_source.changed), (0.01, 0.0));
+    assert_eq!(
+        (watching.steps[1].answers, watching.on_source.changed),
+        (0.01, 0.0)
+    );
+
+    let deferring = best(0);
+    assert_eq!(
+        (deferring.deferred, deferring.watched.len()),
+        (vec![vec!["a".to_owned()]], 0)
+    );
 }
 
 #[test]
