@@ -83,7 +83,8 @@ impl Cascade {
         let probabilities = loss::probabilities(prediction, model)?;
         let confidence = model.confidence(probabilities);
         let is_deferred = || {
-            is_watched(&self.watched, model.second_guess(probabilities), confidence)
+            !self.watched.is_empty()
+                && is_watched(&self.watched, model.second_guess(probabilities), confidence)
                 || !self.deferred.is_empty()
                     && self
                         .deferred

@@ -27,7 +27,7 @@ pub(crate) const LEGS: [(f64, usize); 3] = [(0.0625, usize::MAX), (0.1875, 4), (
 const EPOCH_OVERHEAD: f64 = 1.2;
 /// At a higher rate, a pretrained net forgets what its head was fitted to.
 const TUNING_RATE: f64 = 5e-5;
-/// MobileNetV4 was measured to learn best at about this one.
+/// MobileNetV4 bears a higher one, and then learns more in a long leg.
 const MOBILE_TUNING_RATE: f64 = 3e-4;
 /// Small nets learn at this multiple of their rate, because their legs are short.
 const SMALL_RATE_FACTOR: f64 = 2.0;
