@@ -35,6 +35,8 @@ pub mod profile;
 
 pub mod task;
 
+pub mod predict;
+
 pub mod attempt;
 
 pub mod package;

@@ -304,6 +304,11 @@ impl Package {
         Ok(seal::file(self, onnx::Model::graph_of(file)?))
     }
 
+    /// Whether a file claims to be a package, as no other ONNX file does.
+    pub fn is_one(bytes: &[u8]) -> bool {
+        seal::is_present(bytes)
+    }
+
     /// Reads and checks a file.
     pub fn open(bytes: &[u8]) -> Result<Package, BadPackage> {
         let package = seal::open(bytes)?;

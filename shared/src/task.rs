@@ -101,7 +101,7 @@ pub enum Task {
     Table(TableTask),
     /// Run a model on original files and on stored ones.
     Model(ModelTask),
-    /// Convert a portion of a source.
+    /// Convert a portion of a source, or answer it.
     Convert(ConvertTask),
 }
 
@@ -274,6 +274,7 @@ impl Task {
             Task::Score(task) => task.input.release().max(A55b8344.when(task.counts_scored_images)),
             Task::Table(task) => A55b8344.when(task.steps == 0),
             Task::Model(task) => task.release(),
+            Task::Convert(task) if task.step.is_of_table() => Release::V0_4,
             Task::Convert(task) => A55b8344.max(V0_3.when(task.run.is_some())),
         }
     }

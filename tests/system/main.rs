@@ -24,6 +24,7 @@ mod object_store;
 mod odd_images;
 mod operations;
 mod photos;
+mod predict;
 mod python;
 mod reach;
 mod refine;

@@ -319,7 +319,8 @@ fn check_order_of_modules(source: &Path) {
 #[test]
 fn the_parts_of_the_data_crate_use_only_those_below_them() {
     let parts = [
-        "base", "files", "dataset", "sources", "labels", "loader", "import", "convert", "upkeep",
+        "base", "files", "dataset", "sources", "labels", "loader", "import", "pass", "convert", "predict",
+        "upkeep",
     ];
     for (place, part) in parts.iter().enumerate() {
         let folder = root().join("shared/data/src").join(part);

@@ -9,6 +9,7 @@ pub mod clocks;
 mod columns;
 mod convert;
 mod model;
+pub mod predict;
 pub mod probabilities;
 pub mod sample;
 pub mod sizes;
@@ -19,8 +20,8 @@ use imgcalc_data::{Base, attempts};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{
-    ColumnsTask, ConvertTask, Failure, FailureClass, FasterStep, ModelStep, ModelTask, Outcome, SizesTask,
-    Task, TaskId,
+    ColumnsTask, ConvertStep, ConvertTask, Failure, FailureClass, FasterStep, ModelStep, ModelTask, Outcome,
+    SizesTask, Task, TaskId,
 };
 
 pub use checkpoints::{Cadence, tidy};
@@ -31,6 +32,7 @@ pub use model::{drop_in, pairs, student_values};
 enum Stage<'a> {
     Columns(&'a ColumnsTask),
     Convert(&'a ConvertTask),
+    Predict(&'a ConvertTask),
     Sizes(&'a SizesTask),
     Model(&'a ModelTask),
     Trainer,
@@ -39,7 +41,11 @@ enum Stage<'a> {
 fn stage_of(task: &Task) -> Stage<'_> {
     match task {
         Task::Columns(task) => Stage::Columns(task),
-        Task::Convert(task) => Stage::Convert(task),
+        Task::Convert(task) => match task.step {
+            ConvertStep::Read | ConvertStep::Mix => Stage::Convert(task),
+            ConvertStep::Predict => Stage::Predict(task),
+            ConvertStep::Learn => Stage::Trainer,
+        },
         Task::Sizes(task) => Stage::Sizes(task),
         Task::Model(task) => match task.step {
             ModelStep::Probe(_)
@@ -88,6 +94,8 @@ pub struct Context {
     threads: u16,
     /// The model of the most recent task, if that had one.
     model: Option<model::Loaded>,
+    conversion: Option<convert::Opened>,
+    lanes: Option<predict::Lanes>,
 }
 
 impl Context {
@@ -96,13 +104,27 @@ impl Context {
             base,
             threads,
             model: None,
+            conversion: None,
+            lanes: None,
         }
     }
 
-    /// Frees the model's memory, unless this task is a model's too.
+    /// Frees what was kept for other kinds of tasks than this one.
     pub fn make_room_for(&mut self, task: &Task) {
         if !matches!(task, Task::Model(_)) {
             self.model = None;
+        }
+        self.conversion
+            .take_if(|_| !matches!(stage_of(task), Stage::Convert(_)));
+        self.lanes
+            .take_if(|_| !matches!(stage_of(task), Stage::Predict(_)));
+    }
+
+    /// The outcome of a portion of a pass. That is not to blame for an outage of the base, and waits as the build's other tasks do.
+    pub fn passed(&self, result: Result<(), Failure>) -> Result<Outcome, Failure> {
+        match result {
+            Err(failure) if self.base.shares_outage(&failure) => Err(Failure::machine(failure.message)),
+            other => other.map(|()| Outcome::Converted),
         }
     }
 }
@@ -125,7 +147,15 @@ impl Stages for Context {
         self.make_room_for(task);
         match stage_of(task) {
             Stage::Columns(task) => columns::run(&self.base, task, observer),
-            Stage::Convert(task) => convert::run(&self.base, task, observer),
+            Stage::Convert(task) => {
+                let result = convert::run(task, &mut self.conversion, observer);
+                self.passed(result)
+            }
+            Stage::Predict(task) => {
+                let machine = [self.threads.into(), crate::hardware::uses_gpu().into()];
+                let result = predict::run(task, machine, false, &mut self.lanes, observer);
+                self.passed(result)
+            }
             Stage::Sizes(task) => sizes::run(&self.base, task, observer),
             Stage::Model(of_model) => model::run(of_model, task.id(), attempt, self, observer),
             Stage::Trainer => Err(not_a_trainer()),
@@ -168,6 +198,15 @@ pub trait Observer {
     fn should_stop(&self) -> bool;
     /// Whether a training that is stopped must write a checkpoint first.
     fn wants_checkpoint(&self) -> bool {
+        false
+    }
+}
+
+/// Ignores the progress, and never stops a task.
+impl Observer for () {
+    fn progress(&mut self, _: &Progress) {}
+
+    fn should_stop(&self) -> bool {
         false
     }
 }

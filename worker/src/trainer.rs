@@ -9,11 +9,12 @@ use std::process::Command;
 
 pub const NAME: &str = "imgcalc-trainer";
 /// The subcommands that the worker leaves to the trainer.
-pub const VERBS: [&str; 7] = [
+pub const VERBS: [&str; 8] = [
     "add-net",
     "add-weights",
     "doctor",
     "export-model",
+    "learn-portion",
     "pace",
     "package",
     "trial",

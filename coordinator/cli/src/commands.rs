@@ -28,6 +28,7 @@ pub(crate) mod formats {
     pub(crate) mod deploy;
     pub(crate) mod encode;
     pub(crate) mod host;
+    pub(crate) mod predict;
 }
 pub(crate) mod builds {
     pub(crate) mod control;

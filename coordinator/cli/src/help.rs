@@ -15,10 +15,14 @@ pub(super) const FIND_EXAMPLES: &str = "Examples:
   imgcalc find photos --model model.onnx            make its images smaller
   imgcalc find photos                               make images smaller for training";
 
+pub(super) const PREDICT_EXAMPLES: &str = "Examples:
+  imgcalc predict photos --model model.onnx --out answers.csv
+  imgcalc predict photos --model model.onnx --out answers.csv --faster --protect deer";
+
 /// More than any command has options, and less than the place that clap gives `--help`.
 const RARE_ORDER: usize = 500;
 
-const USUAL: &str = "find convert deploy host status doctor";
+const USUAL: &str = "predict find convert deploy host status doctor";
 const GROUPS: [(&str, &str); 10] = [
     ("The usual job", USUAL),
     ("Read the answer", "explore report web profile"),

@@ -9,7 +9,7 @@ use clap::{Parser, Subcommand};
 use commands::answers::{explain, explore, profile, report, web};
 use commands::builds::{control, logs, ls, status};
 use commands::cluster::{certs, coordinator, peers, pools, scale, workers};
-use commands::formats::{classify, convert, decode, deploy, encode, host};
+use commands::formats::{classify, convert, decode, deploy, encode, host, predict};
 use commands::inputs::{data, nets, weights};
 use commands::recovery::{maintain, migrate, repair};
 use commands::search::{build, confirm, extend, find, plan, refine, submit};
@@ -36,6 +36,11 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
+    /// Run a model on all your images, and write its answers to a table.
+    ///
+    /// The same command continues after an interruption, and later handles only new, changed and deleted files.
+    #[command(after_help = help::PREDICT_EXAMPLES, mut_args = help::only(&["model", "out", "faster", "lose", "protect", "pools"]))]
+    Predict(Box<predict::Args>),
     /// Find how fast a model or how small its images can be, and prove it.
     ///
     /// It says beforehand how long that will take. Run the same command again to continue after an interruption.
@@ -172,6 +177,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         // or valid credentials.
         let target = || Target::of(cli.target);
         match cli.verb {
+            Verb::Predict(arguments) => predict::run(*arguments, target).await,
             Verb::Find(arguments) => find::run(*arguments, &target()?).await,
             Verb::Build(arguments) => build::run(arguments, &target()?).await,
             Verb::Coordinator(arguments) => coordinator::run(arguments, &target()?).await,

@@ -166,11 +166,11 @@ impl Target {
         self.owner().await?.needs().await.map(Some)
     }
 
-    /// The build that `build` refers to, as described in [`Source::find`].
+    /// The build that `build` refers to, as described in [`Source::find`]. It must not be that of a table.
     pub async fn view(&self, build: Option<&str>) -> anyhow::Result<BuildView> {
         let mut source = self.source().await?;
         let id = source.find(build).await?;
-        source.view(&id).await
+        with_answer(source.view(&id).await?)
     }
 
     /// The group at the given addresses, or that of the coordinator that uses the data directory.
@@ -196,6 +196,13 @@ impl Target {
         }
         Ok(Some(LeaderClient::new(&self.to, self.credentials.clone())?))
     }
+}
+
+/// Refuses the build of a table.
+pub fn with_answer(view: BuildView) -> anyhow::Result<BuildView> {
+    view.build
+        .without_answer()
+        .map_or(Ok(view), |why| Err(anyhow::Error::msg(why)))
 }
 
 /// Whether an option is on the command line, and not only in the environment.

@@ -108,6 +108,9 @@ pub struct Build {
     /// The confirmation that the spec asks for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirm: Option<Confirm>,
+    /// If it only runs the tasks of `imgcalc predict`, where their table is kept. The fields above then mean nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
     /// Requests made after the build was submitted, in order. Not part of the identity: they add to the build's
     /// findings but never change them.
     pub amendments: Vec<Amendment>,
@@ -174,6 +177,7 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             self.net.release(),
+            Release::V0_4.when(self.table.is_some()),
             Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
             Release::V0_4.when(self.faster().is_some_and(|faster| faster.is_measured)),
             V0_3.when(self.faster().is_some() || self.width.is_some()),

@@ -29,3 +29,4 @@ pub mod plan;
 
 pub mod deploy;
 pub mod placement;
+pub mod predict;

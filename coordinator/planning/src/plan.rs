@@ -208,11 +208,11 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let per_build = usize::from(build.buckets_sampled) * usize::from(build.formats_per_bucket);
     let mut chain_expected = match &build.sensitivity {
         Some(sensitivity) => sensitivity.formats.len(),
-        None if build.design.is_some() || build.model.is_some() => 0,
+        None if build.design.is_some() || build.model.is_some() || build.table.is_some() => 0,
         None => per_build.min(feasible.len()),
     };
     let mut refused = unknown_start(build, results);
-    let trains = build.model.is_none();
+    let trains = build.model.is_none() && build.table.is_none();
     if refused.is_none() && trains {
         profile::plan(&mut draft);
     }
@@ -239,6 +239,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     // The baselines wait only for their batch size, or for a shared net. A refused build must not spend a training on them.
     let mut baselines_unknown = 0;
     match refused {
+        None if build.table.is_some() => {}
         None if profiled && build.design.is_some() && draft.shared_net().is_none() => {}
         None if profiled || !(build.scratch.batch_auto || build.design.is_some()) => baselines(&mut draft),
         None => baselines_unknown = build.baseline_inputs().len(),

@@ -6,6 +6,7 @@ mod confirm;
 mod design;
 mod embedding;
 mod faster;
+pub mod folder;
 pub mod preset;
 mod protect;
 mod resolve;

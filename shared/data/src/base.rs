@@ -170,6 +170,11 @@ impl Base {
         &self.inner.url
     }
 
+    /// The largest object that [`Base::put_if_absent`] takes.
+    pub(crate) fn request_bytes_max(&self) -> u64 {
+        self.inner.limits.request_bytes_max
+    }
+
     /// URLs of the stores from which this process has had no answer, or only transient errors, for [`Limits::silence_max`].
     /// Such a URL never holds a secret.
     pub fn silent_stores() -> Vec<String> {

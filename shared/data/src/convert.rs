@@ -21,6 +21,7 @@ mod places;
 mod plan;
 mod receipt;
 mod recipe;
+mod reuse;
 mod shard;
 mod state;
 mod stored;
@@ -30,31 +31,33 @@ pub(crate) mod tests;
 mod units;
 mod verify;
 mod ways_back;
+mod workers;
 
 pub use account::Account;
 pub(crate) use history::left_out;
 pub use places::{check_apart, resolved};
 pub use receipt::Others;
 pub use recipe::Recipe;
+pub use reuse::Converted;
 pub use state::Tally;
 pub use verify::{Pair, verify};
 
-use crate::observer::{Observer, Progress, Step};
+use crate::observer::{Observer, Step};
+use crate::pass::State;
 use crate::sources::blob::Blob;
 use crate::sources::options::{Labels, Options};
-use crate::sources::scan::CAPTURES;
+use crate::sources::scan::{CAPTURES, Scan};
 use crate::sources::source::readers;
 use crate::{Base, dataset};
 use anyhow::{Context, ensure};
 use history::History;
 use imgcalc_shared::dataset::{NAME_RULE, is_name};
-use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{ConvertStep, Portion};
 use input::Input;
 use maker::Maker;
 use recipe::Converter;
 use serde::{Deserialize, Serialize};
-use state::{Piece, Plan, Round, State, Unit};
+use state::{Piece, Plan, Round, Unit};
 use std::collections::HashSet;
 use std::sync::OnceLock;
 use target::Target;
@@ -113,25 +116,21 @@ impl Request {
             ..Options::default()
         }
     }
-
-    /// What [`Conversion::hand_out`] has stored; `None` once its round has ended.
-    pub fn handed_out(out: &Base, key: &str) -> anyhow::Result<Option<Request>> {
-        state::load(out, key)
-    }
 }
 
 impl Conversion {
     /// Continues the round that has not ended, or else plans the next one.
     pub fn open(out: Base, request: Request, observer: &dyn Observer) -> anyhow::Result<Conversion> {
-        let mut conversion = Conversion::survey(out, request, false, observer)?;
+        let mut conversion = Conversion::survey(out, request, None, false, observer)?;
         conversion.begin()?;
         Ok(conversion)
     }
 
-    /// Lists the source and the result, and writes nothing.
+    /// Lists the result, and the source unless `scan` has it. Writes nothing.
     fn survey(
         out: Base,
         request: Request,
+        scan: Option<Scan>,
         must_exist: bool,
         observer: &dyn Observer,
     ) -> anyhow::Result<Conversion> {
@@ -143,7 +142,7 @@ impl Conversion {
         check_apart(&request.source, out.url())?;
         let converter = Converter::new(&request.recipe)?;
         let folder = out.folder();
-        let mut state = State::new(out, converter.codebook().map(|_| &request.name));
+        let mut state = State::of_conversion(out, converter.codebook().map(|_| &request.name));
         state.check_claim(&request, must_exist)?;
         let mut history = History::default();
         let target = history.update(&mut state, &request, &converter)?;
@@ -152,6 +151,7 @@ impl Conversion {
         options.continues = history.parts.first().cloned().or(options.continues);
         let input = Input::open(
             &options,
+            scan,
             converter.extension(),
             folder.as_deref(),
             &history,
@@ -238,45 +238,6 @@ impl Conversion {
             1 + usize::from(self.converter.codebook().is_some())
         };
         &[ConvertStep::Read, ConvertStep::Mix][..count]
-    }
-
-    /// The number of units or parts in a step, and how many of those are not done.
-    pub fn left(&self, step: ConvertStep) -> anyhow::Result<[usize; 2]> {
-        self.unless_ended([0, 0], || {
-            let all = match step {
-                ConvertStep::Read => self.plan.units(),
-                ConvertStep::Mix => mix::Mixer::new(self)?.parts,
-            };
-            Ok([all, all.saturating_sub(self.state.noted(step)?.len())])
-        })
-    }
-
-    /// What all processes together have done of a step. `units` is the first number of [`Conversion::left`].
-    pub fn progress(&self, step: ConvertStep, units: usize) -> anyhow::Result<Progress> {
-        let noted = self.state.noted(step)?;
-        let (step, done, all) = match step {
-            ConvertStep::Read => {
-                let files = noted.iter().map(|&unit| self.plan.unit(unit).len()).sum();
-                ("converting files of the source", files, self.plan.items.len())
-            }
-            ConvertStep::Mix => ("mixing parts", noted.len(), units),
-        };
-        Ok(Progress {
-            step,
-            done: done as u64,
-            all: all as u64,
-            resumed: done as u64,
-        })
-    }
-
-    /// Stores the request for workers, and returns its key.
-    pub fn hand_out(&self) -> anyhow::Result<String> {
-        self.state.make_folders();
-        let key = self
-            .state
-            .working(&format!("request-{}", Digest::of_value(&self.request).short()));
-        state::store(&self.state.out, &key, &self.request)?;
-        Ok(key)
     }
 
     /// Does what is missing of one portion of a step.

@@ -6,7 +6,9 @@
 //!
 //! ```text
 //! upkeep             verify, inspect, statistics, space, export
-//! convert            a source to files or columns, in parts
+//! predict            a source to a table of answers
+//! convert            a source to files or columns
+//! pass               the rounds, units and notes in which processes share such work
 //! loader, import     columns to batches; samples to a dataset
 //! labels             folders, tables and annotations to a list of samples
 //! sources            the files in folders, stores and containers
@@ -26,6 +28,8 @@ mod in_order;
 mod labels;
 pub mod loader;
 mod observer;
+pub mod pass;
+pub mod predict;
 #[cfg(test)]
 mod sequences;
 mod sources;

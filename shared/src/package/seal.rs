@@ -66,6 +66,10 @@ pub(super) fn appended(package: &Package, model: &[u8]) -> Vec<u8> {
 }
 
 /// The description in a file, if the file is intact.
+pub(super) fn is_present(bytes: &[u8]) -> bool {
+    onnx::Model::decode(bytes).is_ok_and(|model| model.metadata(KEY).is_some())
+}
+
 pub(super) fn open(bytes: &[u8]) -> Result<Package, BadPackage> {
     let invalid = |why: &str| BadPackage::Invalid(why.into());
     let model =

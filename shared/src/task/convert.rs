@@ -1,11 +1,11 @@
-//! A portion of a conversion. What it has done is noted with the result, so the ledger keeps nothing of it.
+//! A portion of a pass over a source: of a conversion, or of a table of predictions. What it has done is noted with the result, so the ledger keeps nothing of it.
 
 use super::kind::{Facts, Kind};
 use super::{Guess, Outcome};
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::num::{NonZeroU32, NonZeroU64};
+use std::num::{NonZeroU8, NonZeroU32, NonZeroU64};
 use std::str::FromStr;
 
 /// See the module documentation.
@@ -25,7 +25,7 @@ pub struct ConvertTask {
     pub run: Option<NonZeroU64>,
 }
 
-/// The steps of a conversion, in their order.
+/// The steps of a conversion in their order, and then those of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ConvertStep {
@@ -33,6 +33,10 @@ pub enum ConvertStep {
     Read,
     /// Shuffles the encoded images into columns.
     Mix,
+    /// Runs a model or a package on the source.
+    Predict,
+    /// Trains students on its answers.
+    Learn,
 }
 
 /// One of several equal shares, written `3/8`.
@@ -55,6 +59,31 @@ impl ConvertTask {
     }
 }
 
+impl ConvertStep {
+    /// Whether it belongs to a table of predictions.
+    pub fn is_of_table(self) -> bool {
+        matches!(self, ConvertStep::Predict | ConvertStep::Learn)
+    }
+
+    /// The number of tasks for so many units. One that predicts gets several, to keep a worker's threads busy.
+    pub fn tasks(self, units: usize) -> NonZeroU8 {
+        let each = if self == ConvertStep::Predict { 4 } else { 1 };
+        u8::try_from(units.div_ceil(each))
+            .ok()
+            .and_then(NonZeroU8::new)
+            .unwrap_or(NonZeroU8::MAX)
+    }
+
+    /// What it is a step of.
+    pub fn pass(self) -> &'static str {
+        if self.is_of_table() {
+            "prediction"
+        } else {
+            "conversion"
+        }
+    }
+}
+
 impl Portion {
     /// Everything.
     pub const WHOLE: Portion = Portion {
@@ -65,6 +94,14 @@ impl Portion {
     /// Its share of the numbers below `all`.
     pub fn of(self, all: usize) -> impl Iterator<Item = usize> {
         (self.index as usize..all).step_by(self.count.get() as usize)
+    }
+
+    /// The same as one run of numbers, for units that share something with their neighbours.
+    pub fn run_of(self, all: usize) -> std::ops::Range<usize> {
+        let end = |shares: u32| {
+            (all as u64 * u64::from(shares.min(self.count.get())) / u64::from(self.count.get())) as usize
+        };
+        end(self.index)..end(self.index.saturating_add(1))
     }
 }
 
@@ -107,6 +144,8 @@ impl fmt::Display for ConvertStep {
         f.pad(match self {
             ConvertStep::Read => "read",
             ConvertStep::Mix => "mix",
+            ConvertStep::Predict => "predict",
+            ConvertStep::Learn => "learn",
         })
     }
 }
@@ -115,8 +154,11 @@ impl fmt::Display for ConvertTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} part {}/{} of a conversion",
-            self.step, self.portion.index, self.portion.count
+            "{} part {}/{} of a {}",
+            self.step,
+            self.portion.index,
+            self.portion.count,
+            self.step.pass()
         )
     }
 }

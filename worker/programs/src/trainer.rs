@@ -40,6 +40,8 @@ enum Verb {
     Package(package::Args),
     /// Write a trained net as a model; started by `imgcalc find`.
     ExportModel(package::Export),
+    /// Train students; started by `imgcalc predict`.
+    LearnPortion(imgcalc_worker::stages::predict::Args),
     /// Measure how fast a net is trained; started by `imgcalc find`.
     Pace(pace::Args),
     /// Check the devices of this machine; started by `imgcalc doctor`.
@@ -61,7 +63,10 @@ fn main() -> ExitCode {
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
-    if matches!(cli.verb, Verb::AddNet(_) | Verb::Pace(_) | Verb::Trial(_)) {
+    if matches!(
+        cli.verb,
+        Verb::AddNet(_) | Verb::LearnPortion(_) | Verb::Pace(_) | Verb::Trial(_)
+    ) {
         device::load_and_try(cli.device)?;
     }
     match cli.verb {
@@ -75,6 +80,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             answer(&package::write(&args)?)
         }
         Verb::ExportModel(args) => answer(&package::export(&args)?),
+        Verb::LearnPortion(args) => Ok(stages::learn(&args.task(true)?, 0, cores(), true, &mut ())?),
         Verb::Pace(args) => answer(&pace::measure(&args)?),
         Verb::Doctor => answer(&doctor::check(cli.device, cores())),
         Verb::Trial(args) => answer(&doctor::train(&args)?),

@@ -10,6 +10,13 @@ pub fn cpu_time() -> Duration {
         .unwrap_or_default()
 }
 
+/// The CPU time of all threads since this process started.
+pub(super) fn process_time() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime)
+        .try_into()
+        .unwrap_or_default()
+}
+
 pub(super) fn wall_time() -> Duration {
     clock_gettime(ClockId::Monotonic).try_into().unwrap_or_default()
 }

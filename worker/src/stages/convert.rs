@@ -1,12 +1,14 @@
 //! Does a portion of a conversion.
 
 use super::Observer;
-use anyhow::Context;
 use imgcalc_data::Base;
-use imgcalc_data::convert::{Conversion, Request};
-use imgcalc_shared::task::{ConvertTask, Failure, FailureClass, Outcome};
+use imgcalc_data::convert::Conversion;
+use imgcalc_shared::task::{ConvertTask, Failure, FailureClass};
 
 struct Stopping<'a>(&'a dyn Observer);
+
+/// The conversion of the latest task. Opening one reads its whole listing, so the next portion takes it over.
+pub(super) struct Opened(ConvertTask, Box<Conversion>);
 
 impl imgcalc_data::Observer for Stopping<'_> {
     fn should_stop(&self) -> bool {
@@ -14,30 +16,37 @@ impl imgcalc_data::Observer for Stopping<'_> {
     }
 }
 
-pub(super) fn run(base: &Base, task: &ConvertTask, observer: &mut dyn Observer) -> Result<Outcome, Failure> {
-    let observer = &Stopping(observer);
-    let failed = |error: anyhow::Error, class| {
-        let failure = error
-            .downcast()
-            .unwrap_or_else(|error| Failure::new(class, format!("{error:#}")));
-        // The conversion is not to blame, and waits for the store as the build's other tasks do.
-        if base.shares_outage(&failure) {
-            Failure::machine(failure.message)
-        } else {
-            failure
-        }
-    };
-    // The client has opened the same conversion, so this worker sees something else in its places.
-    let conversion = open(task, observer).map_err(|error| failed(error, FailureClass::Storage))?;
-    let done = conversion.work(task.step, task.portion, observer);
-    done.map(|()| Outcome::Converted)
-        .map_err(|error| failed(error, FailureClass::Application))
+impl std::fmt::Debug for Opened {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
 }
 
-fn open(task: &ConvertTask, observer: &Stopping) -> anyhow::Result<Conversion> {
-    let out = Base::open_existing(&task.out)?;
-    let request = Request::handed_out(&out, &task.request)?.with_context(|| {
-        format!("the request is not in {}: either that is another place on this machine, or the conversion has ended", out.url())
-    })?;
-    Conversion::open(out, request, observer)
+pub(super) fn run(
+    task: &ConvertTask,
+    kept: &mut Option<Opened>,
+    observer: &dyn Observer,
+) -> Result<(), Failure> {
+    let observer = &Stopping(observer);
+    let failed = |error: anyhow::Error, class| {
+        error
+            .downcast()
+            .unwrap_or_else(|error| Failure::new(class, format!("{error:#}")))
+    };
+    let open = || Conversion::handed_out(Base::open_existing(&task.out)?, &task.request, observer);
+    let conversion = match kept
+        .take()
+        .filter(|known| task.run.is_some() && known.0.is_beside(task))
+    {
+        Some(known) => known.1,
+        // The client has opened the same conversion, so this worker sees something else in its places.
+        None => open()
+            .map_err(|error| failed(error, FailureClass::Storage))?
+            .into(),
+    };
+    conversion
+        .work(task.step, task.portion, observer)
+        .map_err(|error| failed(error, FailureClass::Application))?;
+    *kept = Some(Opened(task.clone(), conversion));
+    Ok(())
 }

@@ -15,6 +15,7 @@ mod students;
 mod variants;
 
 pub(super) use loaded::Loaded;
+pub(super) use students::invariance_of;
 pub use students::student_values;
 
 use super::{Context, Observer, stop_if_asked};

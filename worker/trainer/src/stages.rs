@@ -8,6 +8,7 @@ mod embed;
 pub(crate) mod evaluate;
 mod execute;
 mod files;
+mod learn;
 mod proxies;
 mod steady;
 mod steps;
@@ -21,15 +22,16 @@ use imgcalc_engine::{Definition, EngineError, Feeds};
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{
-    Failure, FailureClass, FasterStep, Input, ModelStep, ModelTask, Outcome, Task, TrainTask,
+    ConvertStep, Failure, FailureClass, FasterStep, Input, ModelStep, ModelTask, Outcome, Task, TrainTask,
 };
 use imgcalc_shared::training::Net;
 use imgcalc_worker::runner::{Options, Stages};
-use imgcalc_worker::stages::{failure_of, stop_if_asked};
+use imgcalc_worker::stages::{failure_of, stop_if_asked, student_values};
 use std::sync::Arc;
 use steady::Steady;
 
 pub use imgcalc_worker::stages::{Attempt, Cadence, Observer, Progress, tidy};
+pub use learn::learn;
 pub(crate) use train::Silent;
 pub use train::accompany;
 
@@ -229,7 +231,7 @@ fn run_once(
                 ..
             },
         ) => {
-            let package = student::package(task, *classes, *training, *format);
+            let package = student::package(&task.model, task.dataset, *classes, *training, *format);
             let bytes = student::export(&context.base, &package, net, weights).map_err(failure_of)?;
             let file = attempt.put(&context.base, id, "student", bytes)?;
             Ok(Outcome::Exported { file })
@@ -241,7 +243,11 @@ fn run_once(
             },
         ) => {
             imgcalc_engine::set_threads(context.threads.into());
-            let bytes = student::features(&context.base, task, backbone).map_err(failure_of)?;
+            let package = student::package(&task.model, task.dataset, 1, id, backbone.format);
+            let values = student_values(&context.base, task, backbone.format);
+            let bytes = values
+                .and_then(|values| student::features(&context.base, &package, backbone, &values))
+                .map_err(failure_of)?;
             let file = attempt.put(&context.base, id, "features", bytes)?;
             Ok(Outcome::Exported { file })
         }
@@ -252,6 +258,11 @@ fn run_once(
             &mut context.steady,
             observer,
         ),
+        Task::Convert(task) if task.step == ConvertStep::Learn => {
+            context
+                .worker
+                .passed(learn(task, attempt.token, context.threads, false, observer))
+        }
         Task::Columns(_) | Task::Convert(_) | Task::Sizes(_) | Task::Model(_) => {
             context.worker.run(task, attempt, observer)
         }

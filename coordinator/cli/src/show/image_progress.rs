@@ -87,7 +87,10 @@ impl Observer for Display {
         if self.bar.is_hidden() && self.last_line.get().elapsed() >= LINE_EVERY {
             self.last_line.set(Instant::now());
             let left = units::time_left(self.bar.eta().as_secs_f64());
-            note!("{step}: {done} of {all}, about {left} left");
+            note!(
+                "{step}: {done} of {all}, {:.1} a second, about {left} left",
+                self.bar.per_sec()
+            );
         }
     }
 

@@ -74,7 +74,7 @@ pub(crate) fn commands(text: &str) -> String {
     text.lines().map(broken).collect::<Vec<_>>().join("\n")
 }
 
-pub(super) fn wrapped(text: &str) -> String {
+pub(crate) fn wrapped(text: &str) -> String {
     text.lines()
         .flat_map(|line| filled(line.split(' '), COLUMNS))
         .collect::<Vec<_>>()

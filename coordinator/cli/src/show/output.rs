@@ -58,6 +58,51 @@ impl Output {
     }
 }
 
+/// A list whose parts are printed as they come. As JSON, it is one array.
+pub(crate) struct Growing {
+    output: Output,
+    is_empty: bool,
+}
+
+impl Growing {
+    pub(crate) fn new(output: Output) -> Growing {
+        Growing {
+            output,
+            is_empty: true,
+        }
+    }
+
+    /// `rows` gives the table of these items, with its heading.
+    pub(crate) fn add<T: Serialize>(
+        &mut self,
+        items: &[T],
+        rows: impl FnOnce(&[T]) -> Table,
+    ) -> anyhow::Result<()> {
+        if items.is_empty() {
+            return Ok(());
+        }
+        let is_first = std::mem::take(&mut self.is_empty);
+        if self.output.json {
+            let array = printable_json(&serde_json::to_string_pretty(items)?);
+            let inner = array.trim_start_matches('[').trim_end_matches(']').trim_end();
+            return write(|out| write!(out, "{}{inner}", if is_first { '[' } else { ',' }));
+        }
+        let text = printable_lines(&rows(items).trim_fmt());
+        write(|out| {
+            text.lines()
+                .skip(usize::from(!is_first))
+                .try_for_each(|line| writeln!(out, "{line}"))
+        })
+    }
+
+    pub(crate) fn end(self) -> anyhow::Result<()> {
+        if self.output.json {
+            write(|out| writeln!(out, "{}]", if self.is_empty { '[' } else { '\n' }))?;
+        }
+        Ok(())
+    }
+}
+
 impl ListOutput {
     /// Whether a person reads the output, not a program.
     pub(crate) fn is_text(self) -> bool {

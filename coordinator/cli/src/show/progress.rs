@@ -5,7 +5,7 @@ use imgcalc_client::names::unnamed;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::RunningAttempt;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Plan, Stage};
+use imgcalc_planning::plan::{Plan, Planned, Stage};
 use imgcalc_program::printable;
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::task::Task;
@@ -16,6 +16,11 @@ pub(crate) fn stage_words(plan: &Plan) -> String {
         .tasks
         .iter()
         .filter(|planned| matches!(planned.task, Task::Convert(_)));
+    let is_of_table =
+        |planned: &Planned| matches!(&planned.task, Task::Convert(task) if task.step.is_of_table());
+    if plan.tasks.iter().any(is_of_table) {
+        return format!("parts of a table {}/{}", plan.counts().0, plan.tasks.len());
+    }
     let own = own_stage_words(plan, plan.tasks.len() - converting.clone().count());
     match converting.filter(|planned| !planned.has_ended()).count() {
         0 => own,

@@ -107,7 +107,7 @@ pub(super) fn lacking(protection: Option<&Protection>, images: u32) -> Option<St
 }
 
 /// A warning; `None` if all classes have enough images.
-pub(super) fn unprotected(protection: Option<&Protection>) -> Option<String> {
+pub fn unprotected(protection: Option<&Protection>) -> Option<String> {
     let own = protection.filter(|own| own.lacking.is_empty() && !own.unprotected.is_empty())?;
     Some(format!(
         "These classes are unprotected, because the model gives each to fewer than {} independent test images: {}.",

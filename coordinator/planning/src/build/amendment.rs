@@ -81,7 +81,9 @@ pub enum Amendment {
 impl Build {
     /// Returns why this build cannot accept an amendment, or `None` if it can.
     pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
+        let is_of_pass = matches!(amendment, Amendment::Convert { .. } | Amendment::Withdraw { .. });
         match amendment {
+            _ if self.table.is_some() && !is_of_pass => self.without_answer(),
             Amendment::Refine { .. } | Amendment::Deploy { .. } | Amendment::Columns { .. }
                 if self.model.is_some() =>
             {
@@ -324,6 +326,7 @@ impl Amendment {
             Amendment::Deploy { format, train, .. } => E82cca72
                 .when(train.is_some())
                 .max(Input::Format(*format).release()),
+            Amendment::Convert { step, .. } if step.is_of_table() => Release::V0_4,
             Amendment::Repeat { .. } | Amendment::Convert { run: None, .. } => A55b8344,
             Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. } => V0_3,
         }
@@ -365,7 +368,7 @@ impl std::fmt::Display for Amendment {
             Amendment::Repeat { nets, .. } => {
                 write!(f, "the equal training of further nets ({})", nets.len())
             }
-            Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a conversion"),
+            Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a {}", step.pass()),
             Amendment::Withdraw { why, .. } => write!(f, "the withdrawal of a conversion, because {why}"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }

@@ -4,6 +4,14 @@ use super::{Amendment, Build};
 use imgcalc_shared::task::{ConvertTask, Portion};
 
 impl Build {
+    /// Why it has nothing to explore, confirm or deploy, if it is that of a table.
+    pub fn without_answer(&self) -> Option<String> {
+        let id = self.id();
+        self.table.as_ref().map(|_| {
+            format!("build {id} only runs the tasks of `imgcalc predict`, whose answers are in its table")
+        })
+    }
+
     /// The first task of each step that has not been withdrawn, with the position of its amendment.
     pub fn conversions(&self) -> impl Iterator<Item = (usize, ConvertTask)> {
         let amendments = self.amendments.iter().enumerate();

@@ -12,7 +12,7 @@ pub fn interval(count: f64, all: f64) -> [f64; 2] {
 }
 
 /// The largest share that `count` of `all` do not rule out, at `z` standard deviations. Fractions are rounded cautiously.
-pub(super) fn upper(count: f64, all: f64, z: f64) -> f64 {
+pub(crate) fn upper(count: f64, all: f64, z: f64) -> f64 {
     let count = count.ceil();
     let all = all.floor();
     if count >= all {

@@ -9,6 +9,7 @@
 pub(crate) mod estimate;
 pub(crate) mod price;
 pub(crate) mod proof;
+pub(crate) mod recipe;
 pub(crate) mod sample;
 
 use super::cascade::WORTHWHILE;

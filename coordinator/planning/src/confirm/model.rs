@@ -237,6 +237,15 @@ impl ModelSetup {
             .cloned()
             .unwrap_or_else(|| class.to_string())
     }
+
+    /// Those of its package.
+    pub fn classes(&self) -> Vec<String> {
+        if self.model.has_probabilities() {
+            (0..self.width as u16).map(|class| self.class(class)).collect()
+        } else {
+            self.names.clone()
+        }
+    }
 }
 
 fn formats(family: Family, table: Table) -> Vec<Format> {

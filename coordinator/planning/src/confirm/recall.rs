@@ -99,6 +99,13 @@ pub(crate) struct ClassRule {
     groups_count_once: bool,
 }
 
+/// The classes that a user has named, their recall, and that of the others.
+pub(crate) struct Recalls<'a> {
+    protect: &'a [u16],
+    named: f64,
+    usual: f64,
+}
+
 /// Classes whose recall is measured together.
 #[derive(Clone)]
 struct Pool {
@@ -119,11 +126,17 @@ impl Confirm {
     pub fn named_recall(&self) -> f64 {
         self.recall.unwrap_or(RECALL)
     }
+}
 
-    /// That of the others. A class may lose twice as much as all images, or else the rule would overrule a large `lose`.
-    fn usual_recall(&self) -> f64 {
-        let asked = self.recall.filter(|_| self.protect.is_empty());
-        asked.unwrap_or((1.0 - 2.0 * self.lose).clamp(RECALL_MIN, RECALL))
+impl<'a> Recalls<'a> {
+    /// A class that is not named may lose twice as much as all images, or else the rule would overrule a large `lose`.
+    pub(crate) fn new(lose: f64, protect: &'a [u16], recall: Option<f64>) -> Recalls<'a> {
+        let asked = recall.filter(|_| protect.is_empty());
+        Recalls {
+            protect,
+            named: recall.unwrap_or(RECALL),
+            usual: asked.unwrap_or((1.0 - 2.0 * lose).clamp(RECALL_MIN, RECALL)),
+        }
     }
 }
 
@@ -202,20 +215,29 @@ impl ClassRule {
         had: &[&[u16]],
         groups: &[u32],
     ) -> Option<ClassRule> {
-        if !request.protects_classes() {
-            return None;
-        }
-        let usual = request.usual_recall();
+        let recalls = Recalls::new(request.lose, &request.protect, request.recall);
+        let rule = || ClassRule::with(setup, &recalls, had, groups, request.groups_count_once());
+        request.protects_classes().then(rule)
+    }
+
+    pub(crate) fn with(
+        setup: &ModelSetup,
+        request: &Recalls,
+        had: &[&[u16]],
+        groups: &[u32],
+        groups_count_once: bool,
+    ) -> ClassRule {
+        let usual = request.usual;
         let last = had
             .iter()
             .copied()
             .flatten()
-            .chain(&request.protect)
+            .chain(request.protect)
             .fold(setup.last_class(), |last, &class| last.max(class));
         let empty = |class: u16| Pool {
             scope: Scope::Class(setup.counted_class(class)),
             recall: if request.protect.contains(&class) {
-                request.named_recall()
+                request.named
             } else {
                 usual
             },
@@ -260,14 +282,14 @@ impl ClassRule {
             // Its class 0 is the background.
             detected.extend(1..=last);
         }
-        Some(ClassRule {
+        ClassRule {
             proofs: [others].into_iter().chain(named).collect(),
             rare: Pool::joined(Scope::All, usual, classes.iter().filter(is_rare)),
             classes,
             detected,
             groups: groups.into(),
-            groups_count_once: request.groups_count_once(),
-        })
+            groups_count_once,
+        }
     }
 
     pub(crate) fn protection(&self) -> Protection {

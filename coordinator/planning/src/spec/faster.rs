@@ -19,7 +19,7 @@ use crate::confirm::model::ModelSetup;
 const RATE: f64 = 0.004;
 const STUDENTS_MAX: usize = 64;
 /// About what ONNX Runtime does in a second on one core.
-const FLOPS: f64 = 45e9;
+pub(super) const FLOPS: f64 = 45e9;
 /// A built-in net competes at a larger size only if it would take at most this share of the model's time.
 const TIME_SHARE_MAX: f64 = 1.0 / 3.0;
 

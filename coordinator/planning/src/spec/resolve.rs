@@ -4,7 +4,7 @@
 mod baselines;
 mod detector;
 mod images;
-mod model;
+pub(super) mod model;
 mod net;
 mod start;
 
@@ -270,6 +270,7 @@ impl Spec {
             times: self.answer.times.clone(),
             spaces: self.answer.spaces.clone(),
             confirm: None,
+            table: None,
             amendments: Vec::new(),
             versions: BuildVersions::new(Versions::current().clone()),
             width: Some(Width {

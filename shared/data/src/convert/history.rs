@@ -2,12 +2,13 @@
 
 use super::inventory::stem;
 use super::receipt::{Receipt, Stamp};
-use super::state::{State, Tally};
+use super::state::Tally;
 use super::target::{Target, replaced_name};
 use super::{Request, recipe::Converter};
 use crate::Base;
 use crate::dataset::{self, Snapshot};
 use crate::files::image_file::EXTENSIONS;
+use crate::pass::State;
 use crate::sources::containers::shards;
 use crate::sources::names::ends_in;
 use crate::sources::scan::CONTAINERS;
@@ -213,7 +214,7 @@ fn inferred(name: &str, bytes: u64, done: &Tally, extension: Option<&str>, targe
 
 /// The number of files that a conversion has left out of the dataset with this name and first part.
 pub(crate) fn left_out(base: &Base, name: &String, first: &Manifest) -> anyhow::Result<u64> {
-    let mut state = State::new(base.clone(), Some(name));
+    let mut state = State::of_conversion(base.clone(), Some(name));
     if first.images.iter().any(|pixels| pixels.bytes > 0) {
         return Ok(0);
     } else if let Some((digest, count)) = state.missing()? {

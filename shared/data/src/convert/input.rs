@@ -4,6 +4,7 @@ use super::history::History;
 use super::inventory::{Inventory, Member, Role, ids, placeholder};
 use crate::Observer;
 use crate::labels::{open_scan, open_source};
+use crate::pass::{self, listing::Listing};
 use crate::sources::blob::Store;
 use crate::sources::containers::{self, Spool, shards};
 use crate::sources::options::Options;
@@ -11,6 +12,7 @@ use crate::sources::scan::{Entry, NoObjects, Scan};
 use crate::sources::source::Source;
 use crate::sources::{classes, idx};
 use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -22,19 +24,23 @@ pub(super) struct Input {
     pub(super) owners: HashMap<String, usize>,
     pub(super) has_shards: bool,
     pub(super) store: Option<Arc<Store>>,
+    /// The packed [`Listing`], if this process has made it.
+    pub(super) listing: Option<Bytes>,
 }
 
 impl Input {
     /// `extension` is that of converted images, unless they go into columns. `out` is the result's folder, if it has one.
     pub(super) fn open(
         options: &Options,
+        scan: Option<Scan>,
         extension: Option<&str>,
         out: Option<&Path>,
         history: &History,
         may_be_deleted: bool,
         observer: &dyn Observer,
     ) -> anyhow::Result<Input> {
-        let listed = Scan::with_hidden(&options.source, out);
+        let is_own = scan.is_none();
+        let listed = scan.map_or_else(|| Scan::with_hidden(&options.source, out), Ok);
         let is_deleted = may_be_deleted
             && (listed.as_ref().is_err_and(|why| why.is::<NoObjects>())
                 || options.source.is_absolute() && !options.source.try_exists()?);
@@ -44,6 +50,9 @@ impl Input {
             listed.context("cannot read the source")?
         };
         let store = scan.store.clone();
+        let listing = is_own
+            .then(|| pass::pack(&Listing::of(&scan, &options.source)))
+            .transpose()?;
         // Labels from elsewhere must fit the ordinary files too.
         for path in
             options.labels.files.iter().filter(|path| {
@@ -125,6 +134,7 @@ impl Input {
             inventory,
             has_shards,
             store,
+            listing: listing.map(Bytes::from),
         };
         input.check_store()?;
         Ok(input)

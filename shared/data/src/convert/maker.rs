@@ -202,13 +202,18 @@ impl<'a> Maker<'a> {
         if let Some(size) = receipt.size {
             source.pixels.check_size(part, index, size).map_err(Error::msg)?;
         }
-        let picture = converter.picture(bytes.as_deref(), source, part, index)?;
         let layout = codebook.layout();
         let transform = match transform {
             Some(transform) => transform,
             None => transform.insert(Transform::new(layout.family(), layout.size(), layout.channels())?),
         };
-        let values = transform.values(&picture, codebook.format())?;
+        let values = match bytes.as_deref().and_then(|file| converter.scaled_values(file)) {
+            Some(values) => values,
+            None => transform.values(
+                &converter.picture(bytes.as_deref(), source, part, index)?,
+                codebook.format(),
+            )?,
+        };
         if let Some(bytes) = bytes.filter(|_| self.draw.is_some_and(|draw| draw.takes(&file.name))) {
             product.pairs.push((
                 file.name.clone(),

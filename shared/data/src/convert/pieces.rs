@@ -7,7 +7,8 @@
 //!
 //! If the highest bit of the split is set, the objects follow the small file, as JSON after a u32 length.
 
-use super::state::{State, Unit, load, store};
+use super::state::{FOLDERS, Unit};
+use crate::pass::{State, load, store};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::sealed::{BadBytes, Fields, checksum, seal};
 use imgcalc_shared::detection::Instance;
@@ -133,7 +134,7 @@ pub(super) fn agree_on_codebook(state: &State, codebook: &Codebook) -> anyhow::R
     let key = state.working("codebook");
     let own = checksum(&codebook.to_bytes());
     if !out.exists(&key)? && adopt(state, codebook)? {
-        state.make_folders();
+        state.make_folders(&FOLDERS);
         store(out, &key, &own)?;
     }
     anyhow::ensure!(

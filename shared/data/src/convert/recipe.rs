@@ -7,6 +7,7 @@ use crate::sources::source::{Part, Shape, Source};
 use crate::{Base, dataset};
 use anyhow::{Context, Error, bail, ensure};
 use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::image_file::ScaledReader;
 use imgcalc_codec::{Layout, Picture};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
@@ -28,12 +29,16 @@ pub struct Recipe {
     model: Option<Model>,
     /// For the pieces; empty for ordinary files.
     codebook: Vec<u8>,
+    /// Whether a format gets its values straight from a JPEG file's lowest frequencies, as students do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_scaled: bool,
 }
 
 pub(super) struct Converter {
     coder: Coder,
     model: Option<Model>,
     shape: Shape,
+    is_scaled: bool,
 }
 
 impl Recipe {
@@ -88,18 +93,24 @@ impl Recipe {
             like,
             model: model.cloned(),
             codebook: codebook.map_or(Vec::new(), |codebook| codebook.to_bytes()),
+            is_scaled: false,
         })
     }
 
     /// Differs if images would be converted differently.
     pub(super) fn identity(&self) -> Digest {
-        Digest::of_value(&(
+        let identity = Digest::of_value(&(
             self.storage,
             self.like.size,
             self.like.fit,
             self.like.channels,
             &self.model,
-        ))
+        ));
+        if self.is_scaled {
+            Digest::of_value(&(identity, "scaled"))
+        } else {
+            identity
+        }
     }
 }
 
@@ -128,6 +139,7 @@ impl Converter {
             coder,
             model: recipe.model.clone(),
             shape: Shape { size, fit, channels },
+            is_scaled: recipe.is_scaled,
         })
     }
 
@@ -160,6 +172,19 @@ impl Converter {
             Some(model) => for_model::ordinary_file(whole(file)?, model, self.encoding()?),
             None => Ok(baseline::encode(&[self.fitted(file)?], self.encoding()?)?.concat()),
         }
+    }
+
+    /// `None` unless the recipe [is scaled](Recipe::is_scaled), and the file can be read in that way.
+    pub(super) fn scaled_values(&self, file: &[u8]) -> Option<Vec<i16>> {
+        let codebook = self.codebook().filter(|_| self.is_scaled)?;
+        let resize = self.model.as_ref()?.storing();
+        let (values, _) = ScaledReader::default().values(
+            whole(file).ok()?,
+            resize,
+            codebook.layout(),
+            codebook.format(),
+        )?;
+        Some(values)
     }
 
     /// What a format stores of an image.

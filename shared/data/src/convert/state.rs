@@ -1,11 +1,10 @@
-//! What a conversion has planned and done. It is kept with the result.
+//! What a conversion has planned and done. It is kept with the result, and adds these to the keys of a [pass](crate::pass):
 //!
 //! ```text
-//! PREFIX.claim                  the source and the recipe, which never change
-//! PREFIX.3.plan, PREFIX.3.done  for each round
-//! PREFIX.3.receipts             what has become of its files, packed with Zstandard
+//! PREFIX.scaled                 only if columns have the values that students get of JPEG files
 //! PREFIX.missing                for columns, how many files the latest run has left out
-//! PREFIX.3/                     notes, pieces and the checksum of their codebook, until the round has ended
+//! PREFIX.3.receipts             what has become of a round's files, packed with Zstandard
+//! PREFIX.3/                     the listing, notes, pieces and the checksum of their codebook, until the round has ended
 //! ```
 //!
 //! Among ordinary files, only hidden files remain: `ImageFolder` would take even a hidden folder for a class.
@@ -13,26 +12,24 @@
 use super::Request;
 use super::receipt::Receipt;
 use super::target::Target;
-use crate::base::unreadable;
+use crate::pass::{State, load, pack, read, seal, store};
 use crate::{Base, dataset};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::envelope;
 use imgcalc_shared::task::{ConvertStep, Storage};
 use rayon::prelude::*;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::io::Read;
 
-const WHAT: &str = "imgcalc-conversion";
-/// Version 1 had no receipts. Its readers must not go on with a conversion that has them.
-const VERSION: u32 = 2;
 const AMONG_FILES: &str = ".imgcalc";
 const UNFINISHED: &str = "unfinished";
-/// Receipts unpack to at most this multiple of their size.
-const GROWTH_MAX: u64 = 10_000;
+pub(super) const SCALED: &str = ".scaled";
+/// The folders of a round into which workers write.
+pub(super) const FOLDERS: [&str; 4] = ["read", "mix", "pieces", UNFINISHED];
+
+/// The source, the storage and the recipe's identity.
+pub(super) type Claim = (String, Storage, Digest);
 
 /// The name and the length of a file of the source.
 pub(super) type Item = (String, u64);
@@ -89,12 +86,6 @@ pub(super) struct Round {
     pub(super) parts: Vec<Digest>,
 }
 
-pub(super) struct State {
-    pub(super) out: Base,
-    prefix: String,
-    pub(super) round: u32,
-}
-
 impl Plan {
     pub(super) fn units(&self) -> usize {
         self.items.len().div_ceil(self.each.max(1))
@@ -127,27 +118,8 @@ impl Tally {
     }
 }
 
-fn read<T: DeserializeOwned>(out: &Base, key: &str) -> anyhow::Result<T> {
-    open(out, key, &out.get(key)?)
-}
-
-fn open<T: DeserializeOwned>(out: &Base, key: &str, bytes: &[u8]) -> anyhow::Result<T> {
-    Ok(envelope::open_long(WHAT, VERSION, bytes)
-        .map_err(|why| unreadable::failure(format!("{key} in {}", out.url()), "is", &why))?)
-}
-
-pub(super) fn load<T: DeserializeOwned>(out: &Base, key: &str) -> anyhow::Result<Option<T>> {
-    out.exists(key)?.then(|| read(out, key)).transpose()
-}
-
-/// The first writer wins.
-pub(super) fn store<T: Serialize>(out: &Base, key: &str, value: &T) -> anyhow::Result<()> {
-    out.put_if_absent(key, envelope::seal_densely(WHAT, VERSION, value))?;
-    Ok(())
-}
-
 impl State {
-    pub(super) fn new(out: Base, dataset: Option<&String>) -> State {
+    pub(super) fn of_conversion(out: Base, dataset: Option<&String>) -> State {
         let prefix = dataset.map_or(AMONG_FILES.into(), |name| {
             format!("{}/{name}/round", dataset::CONVERSIONS)
         });
@@ -160,7 +132,7 @@ impl State {
 
     /// Refuses a place that holds something else, so that nothing is replaced and no two ways of storing are mixed.
     pub(super) fn check_claim(&self, request: &Request, must_exist: bool) -> anyhow::Result<()> {
-        let key = format!("{}.claim", self.prefix);
+        let key = self.claim_key();
         let url = self.out.url();
         let name = &request.name;
         let are_files = self.prefix == AMONG_FILES;
@@ -185,7 +157,7 @@ impl State {
             // Another part may just have begun.
             ensure!(self.out.exists(&key)?, "{url} {taken}");
         }
-        let (source, storage, identity): (String, Storage, Digest) = read(&self.out, &key)?;
+        let (source, storage, identity): Claim = read(&self.out, &key)?;
         let option = if are_files { "--out" } else { "--name" };
         ensure!(
             source == request.source && identity == request.recipe.identity(),
@@ -195,7 +167,7 @@ impl State {
     }
 
     pub(super) fn claim(&self, request: &Request) -> anyhow::Result<()> {
-        let key = format!("{}.claim", self.prefix);
+        let key = self.claim_key();
         if !self.out.exists(&key)? {
             store(
                 &self.out,
@@ -203,16 +175,11 @@ impl State {
                 &(&request.source, request.recipe.storage, request.recipe.identity()),
             )?;
         }
-        self.check_claim(request, true)
-    }
-
-    fn key(&self, end: &str) -> String {
-        format!("{}.{}{end}", self.prefix, self.round)
-    }
-
-    /// The key of something that is needed only until the round ends.
-    pub(super) fn working(&self, name: &str) -> String {
-        self.key(&format!("/{name}"))
+        self.check_claim(request, true)?;
+        if request.recipe.is_scaled {
+            store(&self.out, &format!("{}{SCALED}", self.prefix), &true)?;
+        }
+        Ok(())
     }
 
     pub(super) fn plan(&self) -> anyhow::Result<Option<Plan>> {
@@ -225,23 +192,6 @@ impl State {
             store(&self.out, &self.key(".plan"), &own)?;
         }
         Ok(self.plan()?.unwrap_or(own))
-    }
-
-    pub(super) fn note(&self, step: ConvertStep, nth: usize, note: &impl Serialize) -> anyhow::Result<()> {
-        store(&self.out, &self.working(&format!("{step}/{nth}")), note)
-    }
-
-    pub(super) fn note_of<T: DeserializeOwned>(&self, step: ConvertStep, nth: usize) -> anyhow::Result<T> {
-        read(&self.out, &self.working(&format!("{step}/{nth}")))
-    }
-
-    pub(super) fn noted(&self, step: ConvertStep) -> anyhow::Result<BTreeSet<usize>> {
-        Ok(self
-            .out
-            .names(&self.working(&step.to_string()))?
-            .iter()
-            .filter_map(|name| name.parse().ok())
-            .collect())
     }
 
     /// All units together, and the piece of each.
@@ -270,17 +220,7 @@ impl State {
     }
 
     pub(super) fn receipts(&self) -> anyhow::Result<Round> {
-        let key = self.key(".receipts");
-        if !self.out.exists(&key)? {
-            return Ok(Round::default());
-        }
-        let packed = self.out.get(&key)?;
-        let mut bytes = Vec::new();
-        // The envelope notices what is missing.
-        let _ = zstd::Decoder::new(&packed[..])?
-            .take(GROWTH_MAX * packed.len() as u64)
-            .read_to_end(&mut bytes);
-        open(&self.out, &key, &bytes)
+        Ok(load(&self.out, &self.key(".receipts"))?.unwrap_or_default())
     }
 
     /// Lists the ordinary files of the result. Unfinished ones go into the folder of this round.
@@ -292,18 +232,6 @@ impl State {
         Target::open(&self.out, files, &format!("{}.{round}/{UNFINISHED}", self.prefix))
     }
 
-    /// Whoever owns the folders can delete what workers write there under another user.
-    pub(super) fn make_folders(&self) {
-        for root in self.out.folder().iter() {
-            for name in ["", "read", "mix", "pieces", UNFINISHED] {
-                let folder = root.join(self.working(name));
-                // Otherwise, the workers make them.
-                let _ = std::fs::create_dir(&folder)
-                    .and_then(|()| std::fs::set_permissions(&folder, root.metadata()?.permissions()));
-            }
-        }
-    }
-
     /// The digest of the dataset, and the number of files that the latest run has left out of it.
     pub(super) fn missing(&self) -> anyhow::Result<Option<(Digest, u64)>> {
         load(&self.out, &format!("{}.missing", self.prefix))
@@ -311,18 +239,15 @@ impl State {
 
     pub(super) fn set_missing(&self, missing: (Digest, u64)) -> anyhow::Result<()> {
         if self.missing().ok().flatten() != Some(missing) {
-            self.out.put(
-                &format!("{}.missing", self.prefix),
-                envelope::seal_densely(WHAT, VERSION, &missing),
-            )?;
+            self.out
+                .put(&format!("{}.missing", self.prefix), seal(&missing))?;
         }
         Ok(())
     }
 
     /// Both follow from the notes, so every process writes the same.
     pub(super) fn end(&self, tally: &Tally, round: &Round) -> anyhow::Result<()> {
-        let receipts = zstd::encode_all(&envelope::seal_densely(WHAT, VERSION, round)[..], 1)?;
-        self.out.put(&self.key(".receipts"), receipts)?;
+        self.out.put(&self.key(".receipts"), pack(round)?)?;
         store(&self.out, &self.key(".done"), tally)
     }
 
@@ -334,21 +259,5 @@ impl State {
 
     pub(super) fn clear(&self, round: u32) -> anyhow::Result<()> {
         self.delete(&format!("{}.{round}", self.prefix))
-    }
-
-    pub(super) fn delete(&self, folder: &str) -> anyhow::Result<()> {
-        let Some(local) = self.out.folder() else {
-            return Ok(self
-                .out
-                .list(folder)?
-                .par_iter()
-                .try_for_each(|(key, _)| self.out.delete(key))?);
-        };
-        match std::fs::remove_dir_all(local.join(folder)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(error).with_context(|| format!("cannot delete {folder} in {}", self.out.url()))
-            }
-            _ => Ok(()),
-        }
     }
 }

@@ -60,7 +60,7 @@ pub fn verify(
     seed: u64,
     observer: &dyn Observer,
 ) -> anyhow::Result<(Account, Vec<Pair>)> {
-    let conversion = &Conversion::survey(out, request, true, observer)?;
+    let conversion = &Conversion::survey(out, request, None, true, observer)?;
     let images = if conversion.input.has_shards {
         conversion.history.tally.images
     } else {

@@ -89,6 +89,8 @@ pub(crate) struct Scan {
     pub(crate) residue: Vec<String>,
     /// Names that contain backslashes.
     pub(crate) backslashes: Vec<String>,
+    /// The paths of the links on this machine that were followed.
+    pub(crate) links: Vec<std::path::PathBuf>,
     /// Whether the source is one file, whose name then says nothing about its contents.
     pub(crate) is_file: bool,
     pub(crate) store: Option<Arc<Store>>,

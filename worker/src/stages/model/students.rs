@@ -59,7 +59,12 @@ pub(super) fn teach(
                 probabilities.extend(loss::lesson(own, model)?);
             }
             if part.start == 0 {
-                invariance = Some(invariance_of(loaded, model, &inputs, &predictions)?);
+                invariance = Some(invariance_of(
+                    |moved| loaded.predict(&moved),
+                    model,
+                    &inputs,
+                    &predictions,
+                )?);
             }
             Ok(())
         },
@@ -88,8 +93,8 @@ pub fn student_values(base: &Base, task: &ModelTask, format: Format) -> anyhow::
 }
 
 /// See [`Lesson::invariance`]. Only squares are turned.
-fn invariance_of(
-    loaded: &mut Loaded,
+pub(in crate::stages) fn invariance_of(
+    mut predict: impl FnMut(Vec<Picture>) -> anyhow::Result<Vec<Prediction>>,
     model: &Model,
     inputs: &[&Picture],
     before: &[Prediction],
@@ -112,7 +117,7 @@ fn invariance_of(
                 samples,
             }
         };
-        let after = loaded.predict(&inputs.iter().map(moved).collect::<Vec<_>>())?;
+        let after = predict(inputs.iter().map(moved).collect())?;
         let same = before
             .iter()
             .zip(&after)

@@ -5,17 +5,23 @@ use imgcalc_codec::place;
 use imgcalc_data::{Base, nets};
 use imgcalc_engine::{Planes, Predictor};
 use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
+use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{Package, Variant};
-use imgcalc_shared::task::{Backbone, Failure, ModelTask, TaskId};
+use imgcalc_shared::task::{Backbone, Failure, TaskId};
 use imgcalc_shared::training::Net;
 use imgcalc_worker::python;
-use imgcalc_worker::stages::student_values;
 
 /// The description of a student. The package of its model names the classes, and states the accuracy.
-pub(super) fn package(task: &ModelTask, classes: u16, training: TaskId, format: Format) -> Package {
-    let model = &task.model;
+pub(super) fn package(
+    model: &Model,
+    dataset: Digest,
+    classes: u16,
+    training: TaskId,
+    format: Format,
+) -> Package {
     Package {
         name: "student".into(),
         format,
@@ -25,7 +31,7 @@ pub(super) fn package(task: &ModelTask, classes: u16, training: TaskId, format: 
         classes: (0..classes).map(|class| class.to_string()).collect(),
         accuracy: 0.0,
         images: 0,
-        dataset: task.dataset,
+        dataset,
         task: training,
         first: None,
         codebook: None,
@@ -58,16 +64,17 @@ pub(super) fn export(
     Ok(predictor.package(package, net, &body)?)
 }
 
-/// The features of the task's images.
-pub(super) fn features(base: &Base, task: &ModelTask, backbone: &Backbone) -> anyhow::Result<Vec<u8>> {
+/// The features of the images with these values, for a student with this package.
+pub(super) fn features(
+    base: &Base,
+    package: &Package,
+    backbone: &Backbone,
+    images: &[Vec<i16>],
+) -> anyhow::Result<Vec<u8>> {
     let format = backbone.format;
-    let package = package(task, 1, TaskId(task.dataset), format);
     let shape = package.shape();
-    let mut planes = vec![0; task.images.len() * shape.values()];
-    for (values, out) in student_values(base, task, format)?
-        .iter()
-        .zip(planes.chunks_mut(shape.values()))
-    {
+    let mut planes = vec![0; images.len() * shape.values()];
+    for (values, out) in images.iter().zip(planes.chunks_mut(shape.values())) {
         place(
             values,
             format.family(),

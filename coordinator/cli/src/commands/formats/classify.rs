@@ -3,10 +3,11 @@
 
 mod net;
 
-use crate::show::output::{self, Output};
+use crate::show::output::{self, Growing, Output};
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::StreamExt;
 use imgcalc_client::units::percent;
+use imgcalc_data::predict::image_paths;
 use imgcalc_data::{image_file, local_files};
 use imgcalc_infer::Image;
 use imgcalc_program::{note, printable, printable_path};
@@ -29,6 +30,8 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 /// Maximum number of images in one request. Encoding them together takes fewer bytes.
 const BATCH: usize = 64;
+/// A column of names is padded to at most so many characters.
+const WIDTH_MAX: usize = 200;
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Number of batches that are under way at a time, so that the host has work while the next frequencies travel.
 const IN_FLIGHT: usize = 3;
@@ -37,7 +40,7 @@ const CA_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Image files, or .ic files in the net's format.
+    /// Image files, .ic files in the net's format, or folders with either.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Address of `imgcalc host`: HOST:PORT, or https://HOST:PORT.
@@ -113,36 +116,57 @@ pub(crate) async fn run(arguments: Args) -> anyhow::Result<()> {
         "{0} gives neither classes nor objects; post a file to /v2/models/{0}/classify to get its answer",
         printable(&net.package.name)
     );
-    let mut all = Vec::new();
+    let (files, unusable) = block_in_place(|| arguments.files())?;
     // With a latency budget, batches must not wait for each other.
     let at_once = if arguments.timeout.is_some() { 1 } else { IN_FLIGHT };
-    let batches = arguments
-        .files
+    let batches = files
         .chunks(BATCH)
         .map(|files| tokio::spawn(classify(Arc::clone(&net), files.to_vec(), arguments.timeout)));
     let mut batches = futures::stream::iter(batches).buffered(at_once);
+    let boxes = if net.package.variant.finds == Truth::Classes {
+        ""
+    } else {
+        " | >left | >top | >right | >bottom"
+    };
+    // The columns of all batches must line up.
+    let names = files
+        .iter()
+        .map(|file| printable_path(file).chars().count())
+        .max();
+    let classes = net
+        .package
+        .classes
+        .iter()
+        .map(|class| class.chars().count())
+        .max();
+    let widths = [names, classes].map(|width| width.filter(|_| files.len() > BATCH).unwrap_or(0));
+    let table = |some: &[Classified]| {
+        let headings = format!(
+            "{:2$} | {:3$} | >confidence{boxes}",
+            "file",
+            "class",
+            widths[0].min(WIDTH_MAX),
+            widths[1].min(WIDTH_MAX)
+        );
+        output::table(&headings, some.iter().flat_map(Classified::rows))
+    };
+    let mut list = Growing::new(arguments.output);
+    let mut answered = 0;
+    let mut unsure = 0;
     while let Some(batch) = batches.next().await {
-        all.extend(batch??);
+        let some = batch??;
+        list.add(&some, table)?;
+        answered += some.len();
+        unsure += some.iter().filter(|one| !one.found.is_final).count();
     }
-    arguments.output.print(&all, |all| {
-        let boxes = if net.package.variant.finds == Truth::Classes {
-            ""
-        } else {
-            " | >left | >top | >right | >bottom"
-        };
-        output::table(
-            &format!("file | class | >confidence{boxes}"),
-            all.iter().flat_map(Classified::rows),
-        )
-    })?;
-    let unsure = all.iter().filter(|one| !one.found.is_final).count();
+    list.end()?;
     if unsure > 0 {
         note!(
-            "{unsure} of {} answers are from an early step although it was unsure: the next one did not fit into --timeout",
-            all.len()
+            "{unsure} of {answered} answers are from an early step although it was unsure: the next one did not fit into --timeout"
         );
     }
-    let (failed, given) = (arguments.files.len() - all.len(), arguments.files.len());
+    let given = files.len() + unusable;
+    let failed = given - answered;
     ensure!(failed == 0, "{failed} of {given} files could not be used");
     Ok(())
 }
@@ -194,6 +218,34 @@ impl Classified {
 }
 
 impl Args {
+    /// With the images of each folder in its place, and the number of those that cannot be used.
+    fn files(&self) -> anyhow::Result<(Vec<PathBuf>, usize)> {
+        let mut files = Vec::new();
+        let mut unusable = 0;
+        for path in &self.files {
+            if !path.is_dir() {
+                files.push(path.clone());
+                continue;
+            }
+            let (images, skipped) = image_paths(path).with_context(|| printable_path(path))?;
+            ensure!(
+                !images.is_empty() || !skipped.is_empty(),
+                "{} holds no image files",
+                printable_path(path)
+            );
+            for one in &skipped {
+                note!(
+                    "error: {} cannot be used: {}",
+                    printable_path(&path.join(&one.name)),
+                    printable(&one.reason)
+                );
+            }
+            unusable += skipped.len();
+            files.extend(images);
+        }
+        Ok((files, unusable))
+    }
+
     async fn connect(&self) -> anyhow::Result<Client> {
         let is_plain = !self.host.starts_with("https://");
         let address = match self.host.contains("://") {

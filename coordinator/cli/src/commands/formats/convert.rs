@@ -2,21 +2,23 @@
 
 mod account;
 mod answers;
-mod group;
 
-use crate::run::named_format;
 use crate::run::pools::{self, Fleet};
 use crate::run::source::SourceArgs;
+use crate::run::{named_format, pass};
 use crate::show::image_progress::Display;
 use crate::show::output::Output;
 use anyhow::{Context, ensure};
 use imgcalc_client::lead::reading;
-use imgcalc_client::target::Target;
+use imgcalc_client::target::{Target, with_answer};
+use imgcalc_cluster::quoted;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
 use imgcalc_data::convert::{Conversion, Recipe, Request, Summary, check_apart, resolved};
+use imgcalc_data::pass::Pass;
 use imgcalc_planning::confirm::result::Winner;
 use imgcalc_program::{note, now_ms, printable, printable_path};
+use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Portion, Storage};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -26,7 +28,7 @@ use tokio::task::block_in_place;
 pub(crate) struct Args {
     #[command(flatten)]
     source: SourceArgs,
-    /// The build whose recommendation is applied, with its size and its fit.
+    /// The build whose recommendation is applied, with its size and its fit. With students, that is the columns that they read.
     #[arg(long, value_name = "BUILD")]
     like: String,
     /// Where the result goes: a folder or an s3://, gs:// or az:// URL. For ordinary files it must be new; for a format it is a base.
@@ -64,9 +66,9 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let target = here.as_ref().unwrap_or(target);
     let mut builds = target.source().await?;
     let id = builds.find_search(&arguments.like, false).await?;
-    let view = builds.view(&id).await?;
+    let view = with_answer(builds.view(&id).await?)?;
     if arguments.withdraw {
-        return group::withdraw(&view, &arguments.out, &arguments.output, target).await;
+        return pass::withdraw(&view, &arguments.out, &arguments.output, target).await;
     }
     let request = block_in_place(|| arguments.request(&view))?;
     if arguments.verify {
@@ -74,6 +76,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     let storage = request.recipe.storage;
     let name = request.name.clone();
+    let source = request.source.clone();
     let fleet = |path| block_in_place(|| arguments.fleet(path, &request, &view, target));
     let fleet = arguments.pools.as_deref().map(fleet).transpose()?;
     let out = block_in_place(|| Base::open(&arguments.out))?;
@@ -99,7 +102,14 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         "complete": true, "storage": storage, "out": out.url(), "name": storage.format().map(|_| &name),
         "new": new, "earlier": earlier, "changed": account.changed, "account": account,
     });
-    let lines = reading::changes(&view.build, storage, out.url(), &name, conversion.has_shards());
+    let lines = if arguments.is_for_students(&view) {
+        for_students(&source, out.url(), &view)
+    } else {
+        let code = reading::changes(&view.build, storage, out.url(), &name, conversion.has_shards());
+        format!("{code}\n\nBefore you delete the source, run the same command with --verify.")
+            .trim_start()
+            .into()
+    };
     arguments
         .output
         .print(&value, |_| account::of_run(storage, out.url(), &summary, &lines))?;
@@ -110,6 +120,16 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     Ok(())
 }
 
+/// How to use columns that only students read.
+fn for_students(source: &str, out: &str, view: &BuildView) -> String {
+    let [source, out] = [source, out].map(quoted);
+    format!(
+        "Keep the source: the model reads the files that students are unsure of. With the build's package:\n  \
+         imgcalc predict {source} --columns {out} --model {}.onnx --out answers.csv",
+        view.build.name
+    )
+}
+
 fn warn(warnings: &[String]) {
     warnings
         .iter()
@@ -117,6 +137,11 @@ fn warn(warnings: &[String]) {
 }
 
 impl Args {
+    /// Whether the result is columns for the students of a build.
+    fn is_for_students(&self, view: &BuildView) -> bool {
+        view.build.faster().is_some() && self.storage.is_none()
+    }
+
     /// The pools in a file, with workers that may reach all that the conversion reads and writes.
     fn fleet(
         &self,
@@ -163,7 +188,7 @@ impl Args {
     ) -> anyhow::Result<bool> {
         for &step in conversion.steps() {
             if self.pools.is_some() || !target.is_local() && self.part.is_none() {
-                group::work(conversion, step, out.url(), &view.id, target).await?;
+                pass::work(conversion, step, out.url(), &view.id, target).await?;
                 continue;
             }
             block_in_place(|| conversion.work(step, self.part.unwrap_or(Portion::WHOLE), &Display::new()))?;
@@ -261,17 +286,23 @@ impl Args {
             .for_each(|file| *file = file.canonicalize().unwrap_or(file.clone()));
         let storage = match &self.storage {
             Some(text) => storage(text, view).with_context(|| format!("--as {text:?}"))?,
+            None if self.is_for_students(view) => Storage::Format(of_students(view)?.0),
             None => recommended(view)?,
         };
+        let model = build.model.as_ref().map(|setup| &setup.model);
+        let mut recipe = Recipe::new(&Base::open_existing(&build.base)?, &build.dataset, model, storage)?;
+        if self.is_for_students(view) {
+            ensure!(
+                !self.verify,
+                "these columns are for students, and do not replace the source; there is nothing to verify"
+            );
+            recipe.is_scaled = of_students(view)?.1;
+            options.labels.none |= self.source.as_typed().len() == 1;
+        }
         Ok(Request {
             source: source.into(),
             name: self.name.clone().unwrap_or(build.name.clone()),
-            recipe: Recipe::new(
-                &Base::open_existing(&build.base)?,
-                &build.dataset,
-                build.model.as_ref().map(|setup| &setup.model),
-                storage,
-            )?,
+            recipe,
             labels: options.labels,
             classes: options.classes,
             prefix: options.prefix,
@@ -292,13 +323,25 @@ fn storage(text: &str, view: &BuildView) -> anyhow::Result<Storage> {
     spelled
 }
 
+/// The frequencies that a build's students read, and whether they read JPEG files at a smaller scale.
+fn of_students(view: &BuildView) -> anyhow::Result<(Format, bool)> {
+    let id = &view.id;
+    let found = view.plan().answer(&view.build).faster;
+    let found = found
+        .with_context(|| format!("build {id} has no answer yet; `imgcalc status {id}` shows its progress"))?;
+    let students = found.best.and_then(|best| {
+        Some((
+            best.cascade.format.prefix(*best.cascade.keeps.last()?)?,
+            best.cascade.scaled_jpeg,
+        ))
+    });
+    students.with_context(|| {
+        format!("{id} makes a model faster without students, so nothing would read columns. If you meant an earlier build of this name, `imgcalc ls` shows its id")
+    })
+}
+
 fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
     let id = &view.id;
-    ensure!(
-        view.build.faster().is_none(),
-        "{id} makes a model faster, and its host reads single files; `imgcalc encode --format {id}` writes those. If you meant \
-         an earlier build of this name, `imgcalc ls` shows its id"
-    );
     let plan = view.plan();
     let answer = plan.answer(&view.build);
     ensure!(

@@ -12,7 +12,7 @@ use crate::run::{named_format, worker_program};
 use crate::show::output::Output;
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::limits::LimitArgs;
-use imgcalc_client::target::Target;
+use imgcalc_client::target::{Target, with_answer};
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::dataset::NamedFormat;
@@ -105,7 +105,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         .pop();
     let mut source = target.source().await?;
     let id = arguments.find_build(&mut source).await?;
-    let before = source.view(&id).await?;
+    let before = with_answer(source.view(&id).await?)?;
     ensure!(
         arguments.drop_in.is_none() || before.build.faster().is_some(),
         "--drop-in needs a build of `imgcalc find --faster`, which {id} is not"

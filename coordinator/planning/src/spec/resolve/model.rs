@@ -157,7 +157,7 @@ pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, 
     }
 }
 
-fn setup(
+pub(in crate::spec) fn setup(
     facts: &ModelFacts,
     dataset: &DatasetFacts,
     store: Option<Store>,

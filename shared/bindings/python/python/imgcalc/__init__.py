@@ -1,4 +1,4 @@
-"""Reads Image Calculator's columns and single images as NumPy arrays and PyTorch datasets, starts builds, and runs packages.
+"""Reads Image Calculator's columns and single images as NumPy arrays and PyTorch datasets, starts builds, and runs models.
 
 An image is represented as *planes*: an int16 array of channels x rows x columns with the quantised coefficients that
 the format keeps. The channels are Y, Cb and Cr, or just grey. :meth:`Format.shape` returns the shape.
@@ -15,6 +15,7 @@ from .image import Image, decode, decode_image, encode
 from .loader import Loader
 from .pictures import Pictures
 from .predictor import Predictor
+from .table import PredictError, predict
 
 __all__ = [
     "Answer",
@@ -36,6 +37,7 @@ __all__ = [
     "Labelled",
     "Loader",
     "Pictures",
+    "PredictError",
     "Predictor",
     "Report",
     "StorageError",
@@ -43,4 +45,5 @@ __all__ = [
     "decode_image",
     "encode",
     "open_base",
+    "predict",
 ]

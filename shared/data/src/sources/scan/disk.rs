@@ -73,6 +73,7 @@ impl Walk<'_> {
             }
             if !found.file_type().is_ok_and(|kind| kind.is_file()) {
                 reach::check(&path)?;
+                self.scan.links.extend(path.is_symlink().then(|| path.clone()));
             }
             match std::fs::metadata(&path) {
                 Ok(metadata) if metadata.is_dir() => {

@@ -12,7 +12,7 @@ const SHOWN_MAX: usize = 20;
 
 type Facts = Vec<(&'static str, String)>;
 
-/// `code` says how the result is read.
+/// `code` says how the result is read, and what may become of the source.
 pub(super) fn of_run(storage: Storage, out: &str, summary: &Summary, code: &str) -> String {
     let line = |tally: &Tally| {
         format!(
@@ -40,12 +40,7 @@ pub(super) fn of_run(storage: Storage, out: &str, summary: &Summary, code: &str)
         account.losses.iter().map(ToString::to_string),
     );
     let facts = output::facts(facts);
-    let paragraphs = [
-        facts.trim_end(),
-        code,
-        "Before you delete the source, run the same command with --verify.",
-    ];
-    Vec::from_iter(paragraphs.into_iter().filter(|text| !text.is_empty())).join("\n\n")
+    format!("{}\n\n{code}", facts.trim_end())
 }
 
 /// `answers` is a sentence about those of the build's model.

@@ -14,7 +14,7 @@ use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::explore::Query;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{Hex, InputType, Package};
 use imgcalc_shared::task::{Files, Storage, TaskId};
 
@@ -151,11 +151,7 @@ pub(super) fn described(
 ) -> Package {
     Package {
         name: build.name.clone(),
-        classes: if matches!(model.answer(), Answer::Class | Answer::Labels) {
-            (0..setup.width as u16).map(|class| setup.class(class)).collect()
-        } else {
-            setup.names.clone()
-        },
+        classes: setup.classes(),
         ..Package::of_model(model, format, input, build.dataset, task)
     }
 }

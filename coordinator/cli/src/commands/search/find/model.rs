@@ -1,6 +1,7 @@
 //! `imgcalc find --model`: adds the model, imports a sample with its original files, and writes the spec that tests the two.
 
-use super::{Args, PATIENCE, import, net, save};
+use super::{Args, PATIENCE, import, save};
+use crate::run::weights::name_of;
 use imgcalc_client::confirm::model_seconds;
 use imgcalc_client::{spec_file, units};
 use imgcalc_data::Base;
@@ -27,7 +28,7 @@ impl Args {
     pub(super) fn prepare_for_model(&self, place: &Path, data_dir: &Path) -> anyhow::Result<PathBuf> {
         let name = self.name()?;
         let base = self.base(data_dir)?;
-        let model = net::name_of("model", &place.to_string_lossy());
+        let model = name_of("model", &place.to_string_lossy());
         let facts = self.running.add(place, self.size, base.url(), &model)?;
         if self.speed.faster {
             crate::run::model::say_drop_in_limits(&facts);

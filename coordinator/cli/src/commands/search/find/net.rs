@@ -1,20 +1,17 @@
 //! The net that `imgcalc find` trains, and its pretrained weights.
 
 use super::spec::Recipe;
+use crate::run::weights::{CHEAP, add_weights, name_of};
 use crate::run::worker_program;
 use anyhow::ensure;
 use imgcalc_data::{Base, hub, nets};
 use imgcalc_planning::spec::preset;
 use imgcalc_program::{note, printable};
-use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::net::{SCRIPT_SIDE_MAX, ScriptFacts, WeightsFacts};
+use imgcalc_shared::net::{SCRIPT_SIDE_MAX, ScriptFacts};
 use imgcalc_shared::training::Net;
 use std::path::Path;
 use std::process::Stdio;
-
-/// An accurate net that is fast on a CPU.
-pub(super) const CHEAP: &str = "timm/mobilenetv4_conv_small.e2400_r224_in1k";
 
 /// The value of `--net`.
 #[derive(Clone, Debug)]
@@ -114,10 +111,6 @@ impl Named {
     }
 }
 
-pub(super) fn name_of(kind: &str, source: &str) -> String {
-    format!("{kind}-{}", Digest::of(source.as_bytes()).short())
-}
-
 pub(super) fn add_script(
     base: &Base,
     source: &str,
@@ -139,27 +132,4 @@ pub(super) fn add_script(
         ("seconds-max", "300".into()),
     ];
     worker_program::ask_with(stderr, "add-net", options, Path::new(source))
-}
-
-/// Under the name that [`name_of`] gives. `advice` follows the note of a download.
-pub(super) fn add_weights(
-    base: &Base,
-    net: &Net,
-    source: &str,
-    advice: &str,
-    stderr: Stdio,
-) -> anyhow::Result<WeightsFacts> {
-    let name = name_of(net.name(), source);
-    if let Ok(facts) = nets::weights_by_name(base, &name)
-        && !Path::new(source).exists()
-    {
-        return Ok(facts);
-    }
-    note!("getting the weights {}; {advice}", printable(source));
-    let options = [
-        ("base", base.url().into()),
-        ("name", name),
-        ("net", serde_json::to_string(net)?),
-    ];
-    worker_program::ask_with(stderr, "add-weights", options, Path::new(source))
 }

@@ -2,7 +2,8 @@
 //! the images of the proof.
 
 use super::Args;
-use super::net::{Named, name_of};
+use super::net::Named;
+use crate::run::weights::name_of;
 use crate::run::worker_program;
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::label_table;

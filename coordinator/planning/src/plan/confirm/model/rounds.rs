@@ -23,7 +23,7 @@ use super::super::{Pending, all, both};
 use super::runs::Runner;
 use super::students::{self, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
 use crate::confirm::faster::estimate::Estimator;
-use crate::confirm::faster::{Faster, LEGS, Student};
+use crate::confirm::faster::{Faster, LEGS, Student, recipe};
 use judge::Judged;
 
 /// Maximum numbers of images on which students are judged, and scored after each epoch, and to which a head is fitted.
@@ -32,11 +32,6 @@ const SCORED: u32 = 128;
 const FITTED: u32 = 2048;
 /// A pretrained net takes about so many times as long to learn from an image as to answer it.
 const TRAINING_FACTOR: f64 = 4.0;
-/// This share of its weights, the first ones, stay as they are. They see the largest pictures, so they would take a third of that time.
-const FROZEN: f64 = 0.02;
-/// Its [`Lessons::temperature`] and [`Lessons::balance`]. Small classes would otherwise lose most, and hold the threshold up.
-const TEMPERATURE: f64 = 2.0;
-const BALANCE: f64 = 8.0;
 /// Wrong answers fall about with this power of the epochs, if a few are added to them.
 const LEARNING_POWER: f64 = 0.35;
 const ADDED_EPOCHS: f64 = 3.0;
@@ -236,16 +231,6 @@ impl Search<'_, '_, '_, '_> {
         all.min(self.faster.epochs).saturating_sub(done)
     }
 
-    /// Balance would move the probabilities to which a model's own threshold applies.
-    fn of_pretrained(&self, lessons: &Lessons) -> Lessons {
-        let has_one_class = lessons.threshold.is_none();
-        Lessons {
-            temperature: has_one_class.then_some(TEMPERATURE),
-            balance: (has_one_class && !self.runner.setup.model.rules.abstains).then_some(BALANCE),
-            ..lessons.clone()
-        }
-    }
-
     fn fit_heads<'s>(
         &mut self,
         lessons: &Lessons,
@@ -254,7 +239,7 @@ impl Search<'_, '_, '_, '_> {
         let heads = all(seen.map(|(student, features)| {
             let lessons = Lessons {
                 features,
-                ..self.of_pretrained(lessons)
+                ..recipe::for_head(lessons, &self.runner.setup.model)
             };
             let start = student
                 .weights
@@ -295,15 +280,7 @@ impl Search<'_, '_, '_, '_> {
         let epochs = ((LEGS[leg].0 * f64::from(budget)).ceil() as u32)
             .max(2)
             .min(self.faster.epochs - done);
-        let lessons = if student.is_small() {
-            lessons.clone()
-        } else {
-            Lessons {
-                keeps_statistics: true,
-                frozen: Some(FROZEN),
-                ..self.of_pretrained(lessons)
-            }
-        };
+        let lessons = student.lessons(lessons, &self.runner.setup.model);
         let mut task = students::training(self.runner, &lessons, student, epochs, start)?;
         task.hyper.seed = leg as u64;
         task.hyper.warmup_epochs = task

@@ -4,24 +4,21 @@ use std::ops::Range;
 
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::format::{Format, Quantisation};
-use imgcalc_shared::model::Answer;
 use imgcalc_shared::profile::Timing;
 use imgcalc_shared::task::{
     FasterStep, Input, Lesson, Lessons, Outcome, Start, StepsTask, Task, TaskId, TrainTask,
 };
-use imgcalc_shared::training::{Augment, Hyper, Net, Optimizer, Precision, Representation};
+use imgcalc_shared::training::{Net, Precision};
 
 use super::super::{Pending, all, both};
 use super::runs::Runner;
-use crate::confirm::faster::{Faster, Student, TriedStudent};
+use crate::confirm::faster::{Faster, Student, TriedStudent, recipe};
 use crate::confirm::model::{DEAD_ZONE, ModelSetup};
 
 /// The factor of the lessons. At the lowest frequencies, a student hardly notices another.
 pub(super) const FACTOR: u16 = 8;
 pub(super) const LESSON_IMAGES: u32 = 256;
 pub(super) const BATCH: u32 = 32;
-/// Images are flipped or turned only if the model keeps this share of its answers then.
-const INVARIANCE_MIN: f64 = 0.88;
 
 /// A student after its last leg.
 #[derive(Clone)]
@@ -101,23 +98,7 @@ pub(super) fn lessons(
             first_chosen..setup.first_tested.min(first_chosen.saturating_add(scored)),
         ),
     )?;
-    let threshold = if setup.model.kind.detects() {
-        Some(0.5)
-    } else {
-        (setup.model.answer() == Answer::Labels).then_some(setup.model.threshold)
-    };
-    Ok(Lessons {
-        train,
-        validation,
-        classes: setup.student_outputs(),
-        threshold,
-        mean_of: Vec::new(),
-        features: Vec::new(),
-        keeps_statistics: false,
-        frozen: None,
-        temperature: None,
-        balance: None,
-    })
+    Ok(recipe::lessons(setup, train, validation))
 }
 
 fn teach(runner: &mut Runner, step: &FasterStep, images: Range<u32>) -> Result<Vec<Lesson>, Pending> {
@@ -161,17 +142,6 @@ pub(super) fn training(
 ) -> Result<TrainTask, Pending> {
     let build = runner.confirming.draft.build;
     let format = flat(runner.setup, student.keep, FACTOR)?;
-    let invariance = lessons.train.first().and_then(|first| first.invariance);
-    let [across, down, turned] = invariance
-        .unwrap_or_default()
-        .map(|share| f64::from(share >= INVARIANCE_MIN));
-    let augment = Augment {
-        horizontal_flip: 0.5 * across,
-        vertical_flip: 0.5 * down,
-        rotation: 0.75 * turned * down,
-        translation: 0.08,
-        ..Augment::default()
-    };
     Ok(TrainTask {
         dataset: build.dataset,
         images: Subset::first(
@@ -181,17 +151,7 @@ pub(super) fn training(
         ),
         input: Input::Format(format),
         net: student.net.clone(),
-        hyper: Hyper {
-            learning_rate: student.learning_rate,
-            weight_decay: 0.05,
-            batch_size: batch(runner.setup, student),
-            epochs,
-            optimizer: Optimizer::AdamW,
-            warmup_epochs: u32::from(epochs >= 4),
-            augment: augment.in_format(format, build.size),
-            representation: Representation::Picture(student.normalisation),
-            ..Hyper::default()
-        },
+        hyper: student.hyper(lessons, format, build.size, batch(runner.setup, student), epochs),
         start,
         threads: build.threads,
         range: None,

@@ -1,4 +1,4 @@
-//! Has a group's workers do the steps of a conversion, or stops them.
+//! Has a group's workers do the steps of a conversion or of a table, or stops them.
 
 use crate::show::image_progress::Display;
 use crate::show::output::{Exit, Output};
@@ -8,7 +8,7 @@ use imgcalc_client::progress::warnings;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::{BuildView, TaskAttempts, TaskStatus};
-use imgcalc_data::convert::Conversion;
+use imgcalc_data::pass::Pass;
 use imgcalc_data::{Observer, Progress};
 use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_planning::plan::{Plan, Planned, Readiness};
@@ -19,27 +19,27 @@ use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_shared::task::{ConvertStep, ConvertTask, FailureClass};
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::num::{NonZeroU8, NonZeroU64};
+use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 
 const POLL: Duration = Duration::from_millis(500);
-/// Counting lists the conversion's notes, which may take a store many requests.
+/// Counting lists the notes, which may take a store many requests.
 const COUNT_EVERY: Duration = Duration::from_secs(3);
 
 /// Has the workers do what is missing of a step, and waits for that. `out` is the URL of the result.
-pub(super) async fn work(
-    conversion: &Conversion,
+pub(crate) async fn work(
+    pass: &dyn Pass,
     step: ConvertStep,
     out: &str,
     id: &BuildId,
     target: &Target,
 ) -> anyhow::Result<()> {
-    let [all, missing] = block_in_place(|| conversion.left(step))?;
+    let [all, missing] = block_in_place(|| pass.left(step))?;
     if missing == 0 {
         return Ok(());
     }
-    let request = block_in_place(|| conversion.hand_out())?;
+    let request = block_in_place(|| pass.hand_out())?;
     let mut source = target.source().await?;
     let mut view = source.view(id).await?;
     ensure!(
@@ -55,10 +55,7 @@ pub(super) async fn work(
         Some(found) => found,
         None => {
             let run = NonZeroU64::new(now_ms());
-            let tasks = u8::try_from(all)
-                .ok()
-                .and_then(NonZeroU8::new)
-                .unwrap_or(NonZeroU8::MAX);
+            let tasks = step.tasks(all);
             let amendment = Amendment::Convert {
                 out: out.into(),
                 request: request.clone(),
@@ -75,7 +72,7 @@ pub(super) async fn work(
         }
     };
     // The workers of `--pools` end with this command, which must live to stop them.
-    if !target.is_local() {
+    if !target.is_local() && !step.is_of_table() {
         note!(
             "the workers of build {id} do the step “{step}”, also after Ctrl-C; the same command with --withdraw stops them"
         );
@@ -85,7 +82,7 @@ pub(super) async fn work(
             }
         });
     }
-    let mut watch = Watch::new(conversion, step, all)?;
+    let mut watch = Watch::new(pass, step, all)?;
     let why = loop {
         if let Some(why) = view.build.withdrawal(position) {
             break why.to_string();
@@ -118,7 +115,7 @@ pub(super) async fn work(
             let are_busy = overview.workers.iter().all(|worker| worker.task.is_some());
             let free = are_busy.then(|| "a free worker".into());
             if let Some(worker) = waits_for(&view, &plan, &overview).or(free) {
-                watch.say_once(format!("the conversion is waiting for {worker}"));
+                watch.say_once(format!("the {} is waiting for {worker}", step.pass()));
             }
         }
         watch.count();
@@ -126,7 +123,7 @@ pub(super) async fn work(
         view = source.view(id).await?;
     };
     // Another process may have done the rest.
-    if block_in_place(|| conversion.left(step))?[1] == 0 {
+    if block_in_place(|| pass.left(step))?[1] == 0 {
         watch.end();
         return Ok(());
     }
@@ -139,15 +136,21 @@ pub(super) async fn work(
         target,
     )
     .await?;
+    let here = if step.is_of_table() {
+        "without --to and --pools"
+    } else {
+        "with --part 0/1"
+    };
     bail!(
-        "the conversion was withdrawn, because {}\n  What is done is kept, and the same command continues. Workers must reach the source and \
-         --out under the same names; with --part 0/1, the work is done here instead",
+        "the {} was withdrawn, because {}\n  What is done is kept, and the same command continues. Workers must reach the source and \
+         --out under the same names; {here}, the work is done here instead",
+        step.pass(),
         printable(why)
     )
 }
 
 /// Withdraws the build's unfinished conversions to `out`. Neither that place nor the source needs to exist.
-pub(super) async fn withdraw(
+pub(crate) async fn withdraw(
     view: &BuildView,
     out: &str,
     output: &Output,
@@ -213,8 +216,8 @@ fn failures(tried: &TaskAttempts) -> impl Iterator<Item = String> {
 }
 
 /// Shows the progress of a step on stderr.
-struct Watch<'a> {
-    conversion: &'a Conversion,
+pub(crate) struct Watch<'a> {
+    pass: &'a dyn Pass,
     step: ConvertStep,
     units: usize,
     shown: Progress,
@@ -224,12 +227,12 @@ struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    fn new(conversion: &'a Conversion, step: ConvertStep, units: usize) -> anyhow::Result<Watch<'a>> {
-        let shown = block_in_place(|| conversion.progress(step, units))?;
+    pub(crate) fn new(pass: &'a dyn Pass, step: ConvertStep, units: usize) -> anyhow::Result<Watch<'a>> {
+        let shown = block_in_place(|| pass.progress(step, units))?;
         let display = Display::new();
         display.progress(shown);
         Ok(Watch {
-            conversion,
+            pass,
             step,
             units,
             shown,
@@ -245,11 +248,11 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn count(&mut self) {
+    pub(crate) fn count(&mut self) {
         if self.counted_at.elapsed() < COUNT_EVERY {
             return;
         }
-        match block_in_place(|| self.conversion.progress(self.step, self.units)) {
+        match block_in_place(|| self.pass.progress(self.step, self.units)) {
             // Without progress, the display's time left would mean nothing.
             Ok(progress) if progress.done <= self.shown.done => {}
             Ok(progress) => {
@@ -261,7 +264,7 @@ impl<'a> Watch<'a> {
         self.counted_at = Instant::now();
     }
 
-    fn end(self) {
+    pub(crate) fn end(self) {
         drop(self.display);
         let Progress { step, all, .. } = self.shown;
         note!("{step}: {all} of {all}");

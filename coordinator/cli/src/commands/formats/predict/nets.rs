@@ -1,0 +1,255 @@
+//! What answers: a package as it is, or a model, and with `--faster` the students that may learn from it.
+
+use super::Args;
+use crate::run::model::ModelArgs;
+use crate::run::weights::{CHEAP, add_weights, name_of};
+use crate::show::output::Exit;
+use anyhow::{Context, ensure};
+use imgcalc_data::convert::Converted;
+use imgcalc_data::predict::Nets;
+use imgcalc_data::{Base, local_files};
+use imgcalc_infer::steps;
+use imgcalc_planning::confirm::faster::Student;
+use imgcalc_planning::confirm::model::ModelSetup;
+use imgcalc_planning::predict::Limits;
+use imgcalc_planning::spec::folder;
+use imgcalc_program::{note, printable_path};
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Format;
+use imgcalc_shared::model::{Answer, MODEL_BYTES_MAX, ModelFacts};
+use imgcalc_shared::package::{InputType, Package};
+use imgcalc_shared::task::TaskId;
+use imgcalc_shared::training::Net;
+use std::path::Path;
+use std::process::Stdio;
+
+const LOSE: f64 = 0.01;
+/// With fewer images, no student is trained, and so no weights are fetched.
+const PRETRAINED_IMAGES_MIN: usize = 1_000;
+/// The seconds that a package is taken to need for an image, with early steps and without. They decide only the size of units.
+const PACKAGE_SECONDS: [f64; 2] = [0.002, 0.02];
+
+pub(super) struct Answerer {
+    /// With what tells them from other nets, and from other preprocessing.
+    pub(super) nets: (Nets, Digest),
+    /// The description of the last.
+    pub(super) package: Package,
+    /// About what an image takes.
+    pub(super) seconds: f64,
+    pub(super) faster: Option<Faster>,
+    /// Why there are no students, although they were asked for.
+    pub(super) refusal: Option<&'static str>,
+    /// What a package takes from columns.
+    pub(super) values: Option<Format>,
+}
+
+pub(super) struct Faster {
+    pub(super) setup: ModelSetup,
+    pub(super) limits: Limits,
+    pub(super) students: Vec<Student>,
+    pub(super) format: Format,
+}
+
+impl Answerer {
+    /// Puts the nets into the table's base. The source has so many `images`.
+    pub(super) fn open(
+        arguments: &Args,
+        base: &Base,
+        images: usize,
+        columns: Option<&Converted>,
+    ) -> anyhow::Result<Answerer> {
+        let path = &arguments.model;
+        if !is_package(path)? {
+            let name = name_of("model", &path.to_string_lossy());
+            let facts = arguments.running.add(path, arguments.size, base.url(), &name)?;
+            return Answerer::of_model(arguments, &facts, base, images, columns);
+        }
+        let has_options =
+            arguments.running != ModelArgs::default() || arguments.size.is_some() || arguments.scaled_jpeg;
+        ensure!(
+            !has_options,
+            "{} is a package, which says itself how it is run; leave those options out",
+            printable_path(path)
+        );
+        ensure!(
+            !arguments.faster,
+            "{} is a package, whose steps are fixed; leave --faster out, or give the model itself",
+            printable_path(path)
+        );
+        let (last, early) = steps::read(path).with_context(|| printable_path(path))?;
+        let package = Package::open(&last)?;
+        let files = [last]
+            .into_iter()
+            .chain(early)
+            .map(|file| base.put_content("packages", file));
+        let files: Vec<_> = files.collect::<Result<_, _>>()?;
+        let identity = Digest::of_value(&files.iter().map(|file| file.digest).collect::<Vec<_>>());
+        Ok(Answerer {
+            nets: (Nets::Package(files), identity),
+            seconds: PACKAGE_SECONDS[usize::from(package.students.is_none() && package.first.is_none())],
+            package,
+            faster: None,
+            refusal: None,
+            values: None,
+        })
+    }
+
+    fn of_model(
+        arguments: &Args,
+        facts: &ModelFacts,
+        base: &Base,
+        images: usize,
+        columns: Option<&Converted>,
+    ) -> anyhow::Result<Answerer> {
+        let mut setup = folder::model_setup(facts);
+        setup.model.rules.scaled_jpeg = arguments.scaled_jpeg;
+        let identity = Digest::of_value(&(&facts.model, &setup.names, arguments.scaled_jpeg));
+        let format = setup.family().format(setup.block, 1)?;
+        let package = Package {
+            classes: setup.classes(),
+            ..Package::of_model(
+                &setup.model,
+                format,
+                InputType::Pixels,
+                identity,
+                TaskId(identity),
+            )
+        };
+        let mut answerer = Answerer {
+            nets: (Nets::Model(package.clone().into()), identity),
+            package,
+            seconds: facts.seconds,
+            faster: None,
+            refusal: None,
+            values: None,
+        };
+        if !arguments.faster {
+            return Ok(answerer);
+        }
+        let limits = arguments.limits(&setup)?;
+        if !setup.model.takes_students() {
+            answerer.refusal = Some("they serve only classifiers, and detectors with --loss images");
+            return Ok(answerer);
+        }
+        let mut weights = None;
+        if facts.seconds >= folder::LIGHT_SECONDS && images >= PRETRAINED_IMAGES_MIN {
+            match add_weights(
+                base,
+                &Net::MobilenetV4ConvSmall {},
+                CHEAP,
+                "a student starts from them",
+                Stdio::piped(),
+            ) {
+                Ok(found) => weights = Some(found),
+                Err(why) if why.is::<Exit>() => return Err(why),
+                Err(why) => note!("going on with a small student, and without a pretrained one: {why:#}"),
+            }
+        }
+        let stored =
+            columns.filter(|own| own.is_scaled && has_geometry(own, &students_package(&setup, format)));
+        let (students, format) = folder::students(facts, &setup, weights, stored.map(|own| own.format))?;
+        answerer.faster = Some(Faster {
+            setup,
+            limits,
+            students,
+            format,
+        });
+        Ok(answerer)
+    }
+
+    /// Whether these columns hold the very values that its first steps get of the files. Says so if they do not.
+    pub(super) fn takes(&mut self, columns: &Converted) -> bool {
+        let package = &self.package;
+        let (package, format, is_scaled) = match (&self.faster, &package.students) {
+            (Some(faster), _) => (
+                students_package(&faster.setup, faster.format),
+                Some(faster.format),
+                true,
+            ),
+            (None, Some(students)) => (
+                package.clone(),
+                students
+                    .keeps
+                    .last()
+                    .and_then(|&keep| package.format.prefix(keep)),
+                students.scaled_jpeg,
+            ),
+            // Positions need the size of the original.
+            (None, None) if !package.reads_pixels() && package.answer() == Answer::Class => {
+                (package.clone(), Some(package.format), false)
+            }
+            (None, None) => (package.clone(), None, false),
+        };
+        let why = match format {
+            None => {
+                "this model reads only files; its students, from --faster or in a package, can read columns"
+                    .into()
+            }
+            Some(_) if !has_geometry(columns, &package) => {
+                "their pictures have another size, fit or number of channels than the model's".into()
+            }
+            Some(format) if !columns.format.serves(format) => {
+                format!("they hold {}, and {format} is needed", columns.format)
+            }
+            Some(_) if columns.is_scaled != is_scaled => {
+                "their JPEG files were decoded in another way".into()
+            }
+            Some(_) => String::new(),
+        };
+        if why.is_empty() {
+            self.values = format;
+        } else {
+            note!("warning: the files are read, and not the columns, because {why}");
+        }
+        why.is_empty()
+    }
+}
+
+fn students_package(setup: &ModelSetup, format: Format) -> Package {
+    Package::of_model(
+        &setup.model,
+        format,
+        InputType::Int16,
+        setup.model.digest,
+        TaskId(setup.model.digest),
+    )
+}
+
+fn has_geometry(columns: &Converted, package: &Package) -> bool {
+    let wanted: (_, Fit, _) = (package.size, package.fit, package.channels);
+    columns
+        .parts
+        .iter()
+        .all(|part| (part.size, part.fit, part.channels) == wanted)
+}
+
+fn is_package(path: &Path) -> anyhow::Result<bool> {
+    Ok(path.is_file() && Package::is_one(&local_files::read(path, MODEL_BYTES_MAX)?))
+}
+
+impl Args {
+    fn limits(&self, setup: &ModelSetup) -> anyhow::Result<Limits> {
+        let lose = self.lose.unwrap_or(LOSE);
+        let recall = self.protection.recall;
+        ensure!(
+            lose > 0.0 && lose <= 0.5,
+            "--lose must be above 0, and at most 50%"
+        );
+        ensure!(
+            recall.is_none_or(|recall| recall < 1.0),
+            "--recall must be below 100%, which no sample can prove"
+        );
+        let classes = setup.classes();
+        let named = self
+            .protection
+            .classes()
+            .map(|list| list.among(&classes))
+            .transpose()?;
+        Ok(Limits {
+            lose,
+            protect: named.unwrap_or(Some(Vec::new())).filter(|_| recall != Some(0.0)),
+            recall,
+        })
+    }
+}

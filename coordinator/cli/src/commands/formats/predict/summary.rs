@@ -1,0 +1,272 @@
+//! Says what a table holds, and what `--faster` has proved and gained.
+
+use super::nets::Answerer;
+use super::rounds::Run;
+use crate::show::{lead, output};
+use imgcalc_client::lead::classes;
+use imgcalc_client::units::{self, grouped, limit, percent};
+use imgcalc_data::predict::{Counts, Place, Table};
+use imgcalc_planning::predict::{Gain, Proof};
+use imgcalc_program::printable;
+use imgcalc_shared::predict::{Round, Stage};
+use serde::Serialize;
+
+/// The most classes and errors in the text. The JSON has all classes, and the table all errors.
+const CLASSES_MAX: usize = 12;
+const ERRORS_MAX: usize = 3;
+
+/// The field names are part of the public interface.
+#[derive(Serialize)]
+pub(super) struct Summary {
+    out: String,
+    /// The name of the table beside COCO results.
+    table: Option<String>,
+    #[serde(flatten)]
+    counts: Counts,
+    /// The files that had no row before this run.
+    new: u64,
+    /// Files that are no images, and have no row.
+    passed_over: usize,
+    #[serde(skip)]
+    passed_example: Option<String>,
+    /// By the rounds that this run has ended.
+    bytes_read: u64,
+    from_columns: u64,
+    /// `None` unless it is a package with students.
+    audit: Option<Audit>,
+    /// `None` without `--faster`.
+    faster: Option<Faster>,
+}
+
+#[derive(Serialize)]
+struct Audit {
+    images: usize,
+    changed: usize,
+    limit: f64,
+    alarm: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+struct Faster {
+    lose: Option<f64>,
+    /// One for each time that a student has answered new files.
+    proofs: Vec<Proof>,
+    /// Why the model has answered the latest files alone.
+    no_students: Option<String>,
+    /// Of all runs with these limits.
+    gain: Option<Gain>,
+}
+
+impl Summary {
+    pub(super) fn of(
+        place: &Place,
+        table: &Table,
+        answerer: &Answerer,
+        counts: Counts,
+        run: &Run,
+    ) -> Summary {
+        let rounds = table.rounds();
+        let own = || rounds[run.earlier..].iter().map(|round| &round.findings);
+        let audited = || {
+            rounds
+                .iter()
+                .flat_map(|round| round.findings.classes.iter().zip(&round.findings.guesses))
+        };
+        let faster = answerer.faster.as_ref().map(|faster| {
+            let job = faster.job(table);
+            let is_current =
+                |round: &&Round| round.limits == Some(faster.limits.digest()) && round.listing == job.listing;
+            let why = |round: &Round| match &round.stage {
+                Stage::Model { why } if !why.is_empty() => Some(why.clone()),
+                _ => None,
+            };
+            Faster {
+                lose: Some(faster.limits.lose),
+                proofs: job.proofs(),
+                no_students: rounds.iter().filter(is_current).find_map(why),
+                gain: job.gain(if run.files > 0 { run.rest_seconds() } else { 0.0 }),
+            }
+        });
+        let refused = answerer.refusal.map(|why| Faster {
+            no_students: Some(why.into()),
+            ..Faster::default()
+        });
+        let (passed_over, passed_example) = table.images().passed_over.clone();
+        Summary {
+            out: place.to_string(),
+            table: place.is_coco().then(|| printable(place.beside_coco())),
+            counts,
+            new: run.files,
+            passed_over,
+            passed_example,
+            bytes_read: own().map(|findings| findings.bytes_read).sum(),
+            from_columns: own().map(|findings| findings.from_columns).sum(),
+            audit: answerer.package.students.as_ref().map(|students| Audit {
+                images: audited().count(),
+                changed: audited()
+                    .filter(|(before, guess)| **before != guess.classes)
+                    .count(),
+                limit: students.changes_max,
+                alarm: run.alarm.clone(),
+            }),
+            faster: faster.or(refused),
+        }
+    }
+
+    pub(super) fn has_answers(&self) -> bool {
+        self.counts.errors < self.counts.rows
+    }
+
+    pub(super) fn text(&self) -> String {
+        let counts = &self.counts;
+        let steps: Vec<String> = counts
+            .steps
+            .iter()
+            .map(|(step, &images)| format!("{} by {step}", grouped(images)))
+            .collect();
+        let mut facts = vec![("table", self.out.clone())];
+        facts.extend(
+            self.table
+                .iter()
+                .map(|name| ("with a row for each image", format!("{name}, beside it"))),
+        );
+        facts.push((
+            "rows",
+            format!(
+                "{}; this run has looked at {}",
+                grouped(counts.rows),
+                grouped(self.new)
+            ),
+        ));
+        facts.extend((!steps.is_empty()).then(|| ("answers", steps.join(", "))));
+        facts.extend((counts.nothing_found > 0).then(|| ("nothing found", grouped(counts.nothing_found))));
+        facts.push(("errors", grouped(counts.errors)));
+        let errors = counts.first_errors.iter().take(ERRORS_MAX);
+        facts.extend(errors.map(|one| {
+            (
+                "",
+                format!("{}: {}", printable(&one.name), printable(&one.reason)),
+            )
+        }));
+        let others = |name: &String| {
+            (
+                "no images, and no rows",
+                format!(
+                    "{} files, such as {}",
+                    grouped(self.passed_over as u64),
+                    printable(name)
+                ),
+            )
+        };
+        facts.extend(self.passed_example.iter().map(others));
+        let columns = if self.from_columns > 0 {
+            format!(", with {} images from columns", grouped(self.from_columns))
+        } else {
+            String::new()
+        };
+        facts.extend((self.bytes_read > 0).then(|| {
+            (
+                "read",
+                format!("{}{columns}", units::bytes(self.bytes_read as f64)),
+            )
+        }));
+        let sentences = self
+            .audit
+            .iter()
+            .map(Audit::text)
+            .chain(self.faster.iter().map(Faster::text));
+        let sentences = sentences
+            .filter(|text| !text.is_empty())
+            .map(|text| lead::wrapped(&text));
+        output::sections(
+            [output::facts(facts)]
+                .into_iter()
+                .chain(self.classes())
+                .chain(sentences),
+        )
+    }
+
+    fn classes(&self) -> Option<String> {
+        let mut all: Vec<(&String, &u64)> = self.counts.classes.iter().collect();
+        all.sort_by(|one, other| other.1.cmp(one.1));
+        let row = |(name, images): &(&String, &u64)| {
+            vec![
+                name.to_string(),
+                grouped(**images),
+                percent(Some(**images as f64 / self.counts.rows as f64)),
+            ]
+        };
+        let more = all.len().saturating_sub(CLASSES_MAX);
+        let rest = (more > 0).then(|| vec![format!("{more} more, which --json lists")]);
+        (!all.is_empty()).then(|| {
+            output::table(
+                "class | >images | >share",
+                all.iter().take(CLASSES_MAX).map(row).chain(rest),
+            )
+            .to_string()
+        })
+    }
+}
+
+impl Audit {
+    fn text(&self) -> String {
+        match &self.alarm {
+            Some(why) => format!("The model has answered every image, because {}.", printable(why)),
+            None => format!(
+                "The package's limit was proved on the images of its search, not on these. Its students would have changed {} of {} audited answers here; the audit allows {}.",
+                grouped(self.changed as u64),
+                grouped(self.images as u64),
+                percent(Some(self.limit))
+            ),
+        }
+    }
+}
+
+impl Faster {
+    fn text(&self) -> String {
+        let mut sentences = Vec::new();
+        if let Some((proof, lose)) = self.proofs.last().zip(self.lose) {
+            let recalls = proof
+                .classes
+                .iter()
+                .map(|check| format!(", and the table {}", classes::proved(check)));
+            let scope = if self.proofs.len() > 1 {
+                format!(
+                    " Each of {} runs has proved that for its own files; the latest follows.",
+                    self.proofs.len()
+                )
+            } else {
+                String::new()
+            };
+            sentences.push(format!(
+                "With 95 % certainty, at most {} of the answers differ from the model's{}.{scope}",
+                limit(lose),
+                recalls.collect::<String>()
+            ));
+            sentences.push(format!(
+                "In a fresh random sample of {} images, the student would have changed {}.",
+                grouped(proof.images),
+                grouped(proof.changed)
+            ));
+            sentences.extend(proof.classes.iter().map(classes::measured));
+            sentences.extend(classes::unprotected(proof.protection.as_ref()));
+            sentences.push("The proof covers answers, not confidences; if you have a cut-off for those, give it as --threshold.".into());
+        }
+        let whose = if self.proofs.is_empty() {
+            "No student has answered"
+        } else {
+            "No student has answered the latest files"
+        };
+        sentences.extend(
+            self.no_students
+                .iter()
+                .map(|why| format!("{whose}, because {}.", printable(why))),
+        );
+        sentences.extend(self.gain.iter().filter(|gain| !self.proofs.is_empty() || gain.seconds >= 60.0).map(|gain| {
+            let [own, model] = [gain.seconds, gain.model_seconds].map(units::duration);
+            let verdict = if gain.speedup > 1.0 { format!("{:.1}× as fast", gain.speedup) } else { format!("{:.0} % more", 100.0 / gain.speedup - 100.0) };
+            format!("With all set-up, this took {own} of CPU or GPU time. The model alone would have taken about {model}, so that is {verdict}.")
+        }));
+        sentences.join(" ")
+    }
+}

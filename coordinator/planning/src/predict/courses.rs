@@ -1,0 +1,189 @@
+//! The trainings of a folder's students, and the best student so far.
+
+use imgcalc_shared::dataset::{ObjectRef, Subset};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::predict::{Course, Gate, Learned, Stage};
+use imgcalc_shared::task::{Backbone, Input, Lesson, Lessons, Start, TaskId, TrainTask};
+
+use super::proof::Trials;
+use super::{Job, Next};
+use crate::confirm::faster::{Student, recipe};
+
+const BATCH: u32 = 32;
+/// More epochs teach a small net, and a pretrained one, nothing more.
+const SMALL_EPOCHS: u32 = 80;
+const PRETRAINED_EPOCHS: u32 = 8;
+/// The most images to learn from; the latest count.
+const LESSONS_MAX: u32 = 40_000;
+
+/// A student after a training, as its validation shows it.
+pub(super) struct Taught<'a> {
+    student: &'a Student,
+    format: Format,
+    learned: &'a Learned,
+    /// Whether it comes from the latest round of trainings.
+    pub(super) is_latest: bool,
+    /// The share of the images that it would leave to the model.
+    pub(super) model_share: f64,
+    /// For an image, without the model's share and with it.
+    pub(super) student_seconds: f64,
+    pub(super) seconds: f64,
+}
+
+impl Taught<'_> {
+    /// It leaves about this share of the images to the model.
+    pub(super) fn gate_for(&self, share: f64) -> Gate {
+        let mut confidences: Vec<f32> = self
+            .learned
+            .guesses
+            .iter()
+            .map(|guess| guess.confidence)
+            .collect();
+        confidences.sort_by(f32::total_cmp);
+        let at = (share * confidences.len() as f64).ceil() as usize;
+        Gate {
+            student: self.learned.student.clone(),
+            format: self.format,
+            threshold: confidences.get(at).copied().unwrap_or(1.0),
+            deferred: Vec::new(),
+        }
+    }
+}
+
+impl<'a> Job<'a> {
+    /// The one that promises the least time.
+    pub(super) fn best(&self) -> Option<Taught<'a>> {
+        let validation = &self.random_lessons().next()?.findings;
+        let mut all: Vec<Taught> = Vec::new();
+        for round in self.rounds {
+            let Stage::Learn(courses) = &round.stage else {
+                continue;
+            };
+            all.iter_mut().for_each(|earlier| earlier.is_latest = false);
+            all.extend(round.findings.students.iter().filter_map(|learned| {
+                let task = &courses.get(learned.course)?.task;
+                let is_it = |student: &&Student| {
+                    student.net == task.net && Input::Format(self.format_of(student)) == task.input
+                };
+                let student = self.students.iter().find(is_it)?;
+                if task.lessons.as_ref()?.validation != validation.lessons {
+                    return None;
+                }
+                let model_share =
+                    Trials::new(self, validation.classes.iter().zip(&learned.guesses)).hoped_share();
+                let student_seconds = self.decoding_seconds() + learned.net_seconds;
+                Some(Taught {
+                    student,
+                    format: self.format_of(student),
+                    learned,
+                    is_latest: true,
+                    model_share,
+                    student_seconds,
+                    seconds: student_seconds + model_share * self.model_seconds(),
+                })
+            }));
+        }
+        all.into_iter()
+            .min_by(|one, other| one.seconds.total_cmp(&other.seconds))
+    }
+
+    /// Each small net learns for so many seconds, and each pretrained one gets a head.
+    pub(super) fn first_courses(&self, seconds: f64) -> Next {
+        let course = |student: &Student| {
+            let Some(weights) = &student.weights else {
+                return self.course(student, None, seconds);
+            };
+            let lessons = recipe::for_head(&self.lessons(), &self.setup.model);
+            Course {
+                task: self.task(student, lessons, 1, Start::File(weights.digest)),
+                weights: None,
+                backbone: Some(Backbone {
+                    net: student.net.clone(),
+                    weights: Some(weights.digest),
+                    normalisation: student.normalisation,
+                    format: self.format_of(student),
+                }),
+                seconds,
+            }
+        };
+        learning(self.students.iter().map(course).collect())
+    }
+
+    pub(super) fn further_course(&self, best: &Taught, seconds: f64) -> Next {
+        learning(vec![self.course(
+            best.student,
+            Some(&best.learned.weights),
+            seconds,
+        )])
+    }
+
+    fn course(&self, student: &Student, weights: Option<&ObjectRef>, seconds: f64) -> Course {
+        let lessons = student.lessons(&self.lessons(), &self.setup.model);
+        let epochs = if student.is_small() {
+            SMALL_EPOCHS
+        } else {
+            PRETRAINED_EPOCHS
+        };
+        let start = weights.map_or(Start::Scratch, |file| Start::Weights(TaskId(file.digest)));
+        let mut task = self.task(student, lessons, epochs, start);
+        task.hyper.learning_rate = student.leg_rate();
+        Course {
+            task,
+            weights: weights.cloned(),
+            backbone: None,
+            seconds,
+        }
+    }
+
+    fn task(&self, student: &Student, lessons: Lessons, epochs: u32, start: Start) -> TrainTask {
+        let format = self.format_of(student);
+        let images = |some: &[Lesson]| some.iter().map(|lesson| lesson.images).sum();
+        let mut hyper = student.hyper(&lessons, format, self.setup.model.stored_size(), BATCH, epochs);
+        hyper.seed = self.rounds.len() as u64;
+        TrainTask {
+            dataset: self.listing,
+            images: Subset::first(images(&lessons.train), images(&lessons.validation), 0),
+            input: Input::Format(format),
+            net: student.net.clone(),
+            hyper,
+            start,
+            threads: 1,
+            range: None,
+            mix: Vec::new(),
+            lessons: Some(lessons.into()),
+        }
+    }
+
+    fn format_of(&self, student: &Student) -> Format {
+        self.format.prefix(student.keep).unwrap_or(self.format)
+    }
+
+    fn lessons(&self) -> Lessons {
+        let is_ours = |stage: &Stage| matches!(stage, Stage::Teach { format, .. } | Stage::TeachUnsure(format, _) if *format == self.format);
+        let rounds = self.rounds.iter().filter(|round| is_ours(&round.stage));
+        let mut rounds = rounds
+            .map(|round| &round.findings.lessons)
+            .filter(|own| !own.is_empty());
+        let validation = rounds.next().cloned().unwrap_or_default();
+        let mut train: Vec<Lesson> = rounds.flatten().cloned().collect();
+        let invariance = train.iter().find_map(|lesson| lesson.invariance);
+        let mut images: u32 = train.iter().map(|lesson| lesson.images).sum();
+        train.retain(|lesson| {
+            let fits = images <= LESSONS_MAX;
+            images -= lesson.images;
+            fits
+        });
+        if let Some(first) = train.first_mut() {
+            first.invariance = invariance;
+        }
+        recipe::lessons(self.setup, train, validation)
+    }
+}
+
+fn learning(courses: Vec<Course>) -> Next {
+    Next {
+        stage: Stage::Learn(courses),
+        images: 0,
+        seconds: 0.0,
+    }
+}

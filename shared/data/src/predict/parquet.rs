@@ -1,0 +1,153 @@
+//! Writes rows as a Parquet file. Lists have the standard three levels, so that every reader takes them as lists.
+
+use super::cells::{Column, Shape, Type};
+use super::write::Cells;
+use anyhow::Context;
+use parquet::basic::Compression;
+use parquet::data_type::{ByteArray, ByteArrayType, FloatType, Int32Type};
+use parquet::file::properties::WriterProperties;
+use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
+use parquet::schema::parser::parse_message_type;
+use serde_json::Value;
+use std::fs::File;
+
+/// A row group ends after so many rows, or values.
+const GROUP_ROWS: usize = 100_000;
+const GROUP_VALUES: usize = 4_000_000;
+
+/// The values of one field in a row group, with their definition and repetition levels.
+pub(super) struct ParquetWriter {
+    column: &'static str,
+    /// In a list of records.
+    field: Option<&'static str>,
+    kind: Type,
+    /// The definition level of a value that is there: 1, or 3 in a list.
+    depth: i16,
+    texts: Vec<ByteArray>,
+    reals: Vec<f32>,
+    wholes: Vec<i32>,
+    definitions: Vec<i16>,
+    repetitions: Vec<i16>,
+}
+
+impl ParquetWriter {
+    pub(super) fn write(
+        file: &File,
+        columns: &[Column],
+        rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+    ) -> anyhow::Result<()> {
+        let schema = format!(
+            "message answers {{ {} }}",
+            columns.iter().map(declaration).collect::<String>()
+        );
+        let properties = WriterProperties::builder()
+            .set_compression(Compression::SNAPPY)
+            .build();
+        let mut out =
+            SerializedFileWriter::new(file, parse_message_type(&schema)?.into(), properties.into())?;
+        let mut rows = rows.peekable();
+        while rows.peek().is_some() {
+            let mut fields: Vec<ParquetWriter> = columns.iter().flat_map(fields).collect();
+            for cells in rows.by_ref().take(GROUP_ROWS) {
+                let cells = cells?;
+                fields
+                    .iter_mut()
+                    .for_each(|field| field.add(cells.get(field.column).unwrap_or(&Value::Null)));
+                if fields.iter().map(|field| field.definitions.len()).sum::<usize>() > GROUP_VALUES {
+                    break;
+                }
+            }
+            let mut group = out.next_row_group()?;
+            for field in fields {
+                field.put(group.next_column()?.context("the schema lacks a column")?)?;
+            }
+            group.close()?;
+        }
+        out.close()?;
+        Ok(())
+    }
+
+    fn add(&mut self, cell: &Value) {
+        match cell.as_array() {
+            Some(all) if !all.is_empty() => {
+                for (nth, element) in all.iter().enumerate() {
+                    let is_there = self.push(self.field.map_or(element, |name| &element[name]));
+                    self.definitions.push(2 + i16::from(is_there));
+                    self.repetitions.push(i16::from(nth > 0));
+                }
+            }
+            list => {
+                let is_there = list.is_some() || self.push(cell);
+                self.definitions.push(is_there.into());
+                self.repetitions.push(0);
+            }
+        }
+    }
+
+    /// Returns false for an empty value. A list in a field of text is written as JSON.
+    fn push(&mut self, value: &Value) -> bool {
+        match (self.kind, value) {
+            (_, Value::Null) => return false,
+            (Type::Text, Value::String(text)) => self.texts.push(text.as_str().into()),
+            (Type::Text, other) => self.texts.push(other.to_string().into_bytes().into()),
+            (Type::Real, number) => self.reals.push(number.as_f64().unwrap_or(f64::NAN) as f32),
+            (Type::Whole, number) => self.wholes.push(number.as_i64().unwrap_or(0) as i32),
+        }
+        true
+    }
+
+    fn put(self, mut out: SerializedColumnWriter<'_>) -> anyhow::Result<()> {
+        let definitions = Some(&self.definitions[..]);
+        let repetitions = (self.depth > 1).then_some(&self.repetitions[..]);
+        match self.kind {
+            Type::Text => out
+                .typed::<ByteArrayType>()
+                .write_batch(&self.texts, definitions, repetitions),
+            Type::Real => out
+                .typed::<FloatType>()
+                .write_batch(&self.reals, definitions, repetitions),
+            Type::Whole => out
+                .typed::<Int32Type>()
+                .write_batch(&self.wholes, definitions, repetitions),
+        }?;
+        Ok(out.close()?)
+    }
+}
+
+fn fields((column, shape): &Column) -> Vec<ParquetWriter> {
+    let new = |field: Option<&'static str>, kind: Type, depth: i16| ParquetWriter {
+        column,
+        field,
+        kind,
+        depth,
+        texts: Vec::new(),
+        reals: Vec::new(),
+        wholes: Vec::new(),
+        definitions: Vec::new(),
+        repetitions: Vec::new(),
+    };
+    match shape {
+        Shape::One(kind) => vec![new(None, *kind, 1)],
+        Shape::List(kind) => vec![new(None, *kind, 3)],
+        Shape::Records(all) => all.iter().map(|&(name, kind)| new(Some(name), kind, 3)).collect(),
+    }
+}
+
+fn declaration((name, shape): &Column) -> String {
+    let one = |name: &str, kind: Type| match kind {
+        Type::Text => format!("optional binary {name} (STRING); "),
+        Type::Real => format!("optional float {name}; "),
+        Type::Whole => format!("optional int32 {name}; "),
+    };
+    let element = match shape {
+        Shape::One(kind) => return one(name, *kind),
+        Shape::List(kind) => one("element", *kind),
+        Shape::Records(all) => format!(
+            "required group element {{ {} }}",
+            all.iter()
+                .map(|&(name, kind)| one(name, kind))
+                .collect::<String>()
+        ),
+    };
+    format!("optional group {name} (LIST) {{ repeated group list {{ {element} }} }} ")
+}

@@ -1,0 +1,252 @@
+use super::*;
+use crate::convert::tests::tar_of;
+use crate::pass::Pass;
+use imgcalc_shared::predict::{Findings, Stage};
+use imgcalc_shared::task::Portion;
+use serde_json::json;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+/// The folder `source`, whose files hold their own answers. A student answers those that start with `s`.
+struct Bench {
+    folder: tempfile::TempDir,
+    limits: Option<Digest>,
+}
+
+fn package() -> Package {
+    let digest = Digest::of(b"");
+    let size = json!({"height": 8, "width": 8});
+    serde_json::from_value(json!({
+        "name": "", "format": "1x1-b8-k2-q20", "size": size, "channels": 1, "classes": [], "accuracy": 0, "images": 0, "dataset": digest, "task": digest,
+    }))
+    .unwrap()
+}
+
+impl Bench {
+    fn new(files: &[(&str, &str)]) -> Bench {
+        let bench = Bench {
+            folder: tempfile::tempdir().unwrap(),
+            limits: None,
+        };
+        files
+            .iter()
+            .for_each(|(name, text)| bench.put(name, text.as_bytes()));
+        bench
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().canonicalize().unwrap().join(name)
+    }
+
+    fn put(&self, name: &str, bytes: &[u8]) {
+        crate::local_files::write(&self.path("source").join(name), bytes).unwrap();
+    }
+
+    fn open_as(&self, out: &str, identity: &[u8]) -> anyhow::Result<Table> {
+        let place = Place::of(self.path(out).to_str().unwrap())?;
+        let images = Images::list(self.path("source").to_str().unwrap(), &place, &())?;
+        let nets = (Nets::Model(package().into()), Digest::of(identity));
+        Table::open(place.clone(), place.open()?, images, nets, self.limits, &())
+    }
+
+    /// Returns the number of files that were answered, and the table.
+    fn run(&self, out: &str) -> anyhow::Result<(usize, String)> {
+        let mut table = self.open_as(out, b"model")?;
+        let mut answered = 0;
+        while table.step().is_some() || table.open_files() > 0 {
+            if table.step().is_none() {
+                begin(&mut table);
+            }
+            answered += work(&table, Portion::WHOLE)?;
+            table.finish(&())?;
+        }
+        table.write(&package(), &())?;
+        Ok((answered, fs::read_to_string(self.path(out)).unwrap_or_default()))
+    }
+}
+
+/// With one file in each unit.
+fn begin(table: &mut Table) {
+    table
+        .begin(Stage::Package, (u64::MAX, 0), 60.0, None, 0.0)
+        .unwrap();
+}
+
+fn work(table: &Table, portion: Portion) -> anyhow::Result<usize> {
+    let work = Work::open(table.base(), &table.hand_out()?, 1)?.unwrap();
+    let units = work.units(portion)?;
+    let mut unit = Unit::default();
+    for &nth in &units {
+        work.begin(nth, &mut unit)?;
+        let row = |loaded: Loaded| match loaded.file.clone().unwrap() {
+            Ok(file) => {
+                let cells = [("class".to_string(), String::from_utf8_lossy(&file).into())]
+                    .into_iter()
+                    .collect();
+                let mut row = loaded.row(answer_cells(cells, "model"));
+                row.is_by_student = file.starts_with(b"s");
+                row
+            }
+            Err(why) => loaded.row(error_cells(&why)),
+        };
+        work.note(
+            nth,
+            work.next(&mut unit, 9, 9)?.into_iter().map(row).collect(),
+            Findings::default(),
+        )?;
+    }
+    Ok(units.len())
+}
+
+fn csv(rows: &[&str]) -> String {
+    format!("file,class,confidence,step,error\n{}\n", rows.join("\n"))
+}
+
+#[test]
+fn later_runs_answer_only_new_and_changed_files_and_drop_deleted_ones() {
+    let bench = Bench::new(&[
+        ("b.jpg", "one"),
+        ("a/c.jpg", "two"),
+        ("d.jpg", "six"),
+        ("e.jpg", ""),
+        ("notes.txt", "x"),
+    ]);
+    let [a, b, e] = ["a/c.jpg,two,,model,", "b.jpg,one,,model,", "e.jpg,,,,it is empty"];
+    assert_eq!(
+        bench.run("t.csv").unwrap(),
+        (3, csv(&[a, b, "d.jpg,six,,model,", e]))
+    );
+    assert_eq!(bench.run("t.csv").unwrap().0, 0);
+    for (name, text) in [("a/c.jpg", "two"), ("b.jpg", "ten"), ("f.jpg", "new")] {
+        bench.put(name, text.as_bytes());
+        let file = fs::File::open(bench.path("source").join(name)).unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(9))
+            .unwrap();
+    }
+    fs::remove_file(bench.path("source/d.jpg")).unwrap();
+    let expected = csv(&[a, "b.jpg,ten,,model,", e, "f.jpg,new,,model,"]);
+    assert_eq!(bench.run("t.csv").unwrap(), (2, expected.clone()));
+    fs::remove_file(bench.path("t.csv")).unwrap();
+    assert_eq!(bench.run("t.csv").unwrap(), (0, expected.clone()));
+    fs::write(bench.path(".t.csv.imgcalc/round.0/predict/0"), "damaged").unwrap();
+    assert_eq!(bench.run("t.csv").unwrap(), (1, expected));
+}
+
+#[test]
+fn an_interrupted_round_goes_on_and_a_missing_disk_is_no_deletion() {
+    let bench = Bench::new(&[("a.jpg", "a"), ("b.jpg", "b"), ("c.jpg", "c"), ("d.jpg", "d")]);
+    let mut table = bench.open_as("t.csv", b"model").unwrap();
+    begin(&mut table);
+    assert_eq!(work(&table, "0/2".parse().unwrap()).unwrap(), 2);
+    fs::rename(bench.path("source"), bench.path("away")).unwrap();
+    assert!(
+        work(&table, Portion::WHOLE)
+            .unwrap_err()
+            .to_string()
+            .contains("does not find its files")
+    );
+    assert!(
+        table
+            .finish(&())
+            .unwrap_err()
+            .to_string()
+            .contains("2 of 4 units")
+    );
+    fs::rename(bench.path("away"), bench.path("source")).unwrap();
+    fs::rename(bench.path("source/d.jpg"), bench.path("source/e.jpg")).unwrap();
+    let expected = csv(&[
+        "a.jpg,a,,model,",
+        "b.jpg,b,,model,",
+        "c.jpg,c,,model,",
+        "e.jpg,d,,model,",
+    ]);
+    assert_eq!(bench.run("t.csv").unwrap(), (3, expected));
+    // It was not found in its turn, and that is not its answer.
+    fs::rename(bench.path("source/e.jpg"), bench.path("source/d.jpg")).unwrap();
+    assert!(bench.run("t.csv").unwrap().1.ends_with("d.jpg,d,,model,\n"));
+}
+
+#[test]
+fn answers_of_other_nets_or_limits_are_never_mixed_in() {
+    let mut bench = Bench::new(&[("a.jpg", "model"), ("b.jpg", "student")]);
+    let mut answered = |limits: Option<&[u8]>| {
+        bench.limits = limits.map(Digest::of);
+        bench.run("t.csv").unwrap().0
+    };
+    assert_eq!(
+        [Some(&b"5"[..]), Some(b"5"), Some(b"1"), None, Some(b"5")].map(&mut answered),
+        [2, 0, 1, 1, 0]
+    );
+    assert!(
+        bench
+            .open_as("t.csv", b"other")
+            .err()
+            .unwrap()
+            .to_string()
+            .contains("another model")
+    );
+}
+
+#[test]
+fn a_file_that_is_not_ours_is_never_replaced() {
+    let bench = Bench::new(&[("a.jpg", "a")]);
+    let refusal = |out: &str| bench.run(out).unwrap_err().to_string();
+    for name in ["mine.csv", "boxes.images.csv", "folder/x"] {
+        crate::local_files::write(&bench.path(name), b"mine").unwrap();
+    }
+    assert!(
+        refusal("mine.csv").contains("was not written by")
+            && refusal("boxes.json").contains("boxes.images.csv")
+    );
+    assert!(refusal("folder").contains("not empty") && refusal("t.xlsx").contains(".csv"));
+    assert!(!bench.path(".mine.csv.imgcalc").exists());
+    let edited = bench.run("t.csv").unwrap().1.replace(",a,", ",b,");
+    fs::write(bench.path("t.csv"), &edited).unwrap();
+    assert!(refusal("t.csv").contains("has been changed"));
+    assert_eq!(fs::read_to_string(bench.path("t.csv")).unwrap(), edited);
+    for inside in ["source/t.parquet", "source/parts"] {
+        assert_eq!([(); 2].map(|()| bench.run(inside).unwrap().0), [1, 0]);
+    }
+}
+
+#[test]
+fn members_of_archives_get_rows_and_names_stay_text() {
+    let bench = Bench::new(&[
+        ("=1+1.jpg", "=cmd"),
+        ("é,\"x\".jpg", "-1"),
+        ("line\n.jpg", "a"),
+        ("broken.zip", "PK\u{3}\u{4}"),
+    ]);
+    let members = [
+        ("x/1.jpg", b"one".to_vec()),
+        ("x/1.jpg", b"again".to_vec()),
+        ("2.png", b"two".to_vec()),
+    ];
+    bench.put("s.tar.zst", &zstd::encode_all(&tar_of(&members)[..], 1).unwrap());
+    let (answered, table) = bench.run("t.csv").unwrap();
+    let rows: Vec<&str> = table.strip_prefix('\u{feff}').unwrap().lines().collect();
+    assert!(answered == 5 && rows[2].starts_with("broken.zip,,,,"), "{table}");
+    let expected = [
+        "./=1+1.jpg,'=cmd,,model,",
+        "line\\n.jpg,a,,model,",
+        "s.tar.zst/2.png,two,,model,",
+        "s.tar.zst/x/1.jpg,one,,model,",
+        "s.tar.zst/x/1.jpg,,,,another file has the same name; rename one",
+        "\"é,\"\"x\"\".jpg\",-1,,model,",
+    ];
+    assert_eq!([&rows[1..2], &rows[3..]].concat(), expected);
+}
+
+#[test]
+fn a_value_may_be_larger_than_one_request() {
+    let limits = crate::Limits {
+        request_bytes_max: 500,
+        ..Default::default()
+    };
+    let base = Base::open_with("memory://", &[], limits).unwrap();
+    for first in [0, 1] {
+        pass::store(&base, "plan", &(first..1000).collect::<Vec<u32>>()).unwrap();
+        assert_eq!(pass::read::<Vec<u32>>(&base, "plan").unwrap().len(), 1000);
+    }
+}

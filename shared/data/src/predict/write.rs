@@ -1,0 +1,265 @@
+//! Writes the rows of a table, sorted by name, and counts them.
+
+use super::Table;
+use super::cells::{Column, columns};
+use super::parquet::ParquetWriter;
+use super::place::{Kind, Place};
+use crate::observer::{Observer, Step};
+use crate::sources::names::{last, without_extension};
+use anyhow::ensure;
+use imgcalc_shared::dataset::Skipped;
+use imgcalc_shared::package::Package;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use std::fs::File;
+use std::io::{BufWriter, Write};
+
+/// The rows in each Parquet file of a folder.
+const PART_ROWS: usize = 1_000_000;
+/// The number of errors that [`Counts`] names.
+const NAMED_MAX: usize = 20;
+/// Excel reads a CSV file as UTF-8 only if it starts with this.
+const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// By the names of their columns. An empty one is missing.
+pub(super) type Cells = Map<String, Value>;
+
+/// The field names are part of the public interface.
+#[derive(Debug, Default, PartialEq, Serialize)]
+pub struct Counts {
+    pub rows: u64,
+    /// For each class, the images that have it.
+    pub classes: BTreeMap<String, u64>,
+    /// The images whose list of objects or labels is empty.
+    pub nothing_found: u64,
+    /// For each step, the images that it has answered.
+    pub steps: BTreeMap<String, u64>,
+    pub errors: u64,
+    pub first_errors: Vec<Skipped>,
+}
+
+impl Counts {
+    fn add(&mut self, cells: &Cells) {
+        let count = |all: &mut BTreeMap<String, u64>, name: &str| match all.get_mut(name) {
+            Some(count) => *count += 1,
+            None => drop(all.insert(name.into(), 1)),
+        };
+        let text = |name: &str| cells.get(name).and_then(Value::as_str);
+        self.rows += 1;
+        if let Some(reason) = text("error") {
+            self.errors += 1;
+            self.first_errors
+                .extend((self.first_errors.len() < NAMED_MAX).then(|| Skipped {
+                    name: text("file").unwrap_or_default().into(),
+                    reason: reason.into(),
+                }));
+        }
+        text("step")
+            .into_iter()
+            .for_each(|step| count(&mut self.steps, step));
+        text("class")
+            .into_iter()
+            .for_each(|class| count(&mut self.classes, class));
+        if let Some(records) = ["objects", "labels", "regions"]
+            .iter()
+            .find_map(|name| cells.get(*name)?.as_array())
+        {
+            let classes: HashSet<&str> = records
+                .iter()
+                .filter_map(|record| record["class"].as_str())
+                .collect();
+            self.nothing_found += u64::from(classes.is_empty());
+            classes
+                .into_iter()
+                .for_each(|class| count(&mut self.classes, class));
+        }
+    }
+}
+
+impl Table {
+    /// `package` describes what has answered. Every file must have its row.
+    pub fn write(&mut self, package: &Package, observer: &dyn Observer) -> anyhow::Result<Counts> {
+        ensure!(
+            self.open_files() == 0,
+            "some files have no row; the same command continues"
+        );
+        self.rows.flush()?;
+        let columns = columns(package);
+        let mut counts = Counts::default();
+        let all = self.images.count();
+        let mut progress = Step::start(observer, "writing the table", all as u64, 0);
+        let mut rows = self.sorted().inspect(|row| {
+            row.iter().for_each(|cells| counts.add(cells));
+            if counts.rows.is_multiple_of(4096) {
+                progress.reach(counts.rows, all as u64);
+            }
+        });
+        let place = &self.place;
+        let mut names = Vec::new();
+        let mut publish = |name: String, write: &mut dyn FnMut(&File) -> anyhow::Result<()>| {
+            let draft = Place::draft(self.base())?;
+            write(draft.as_file())?;
+            place.publish(self.base(), &name, draft)?;
+            names.push(name);
+            anyhow::Ok(())
+        };
+        let mut texts = self
+            .images
+            .items
+            .iter()
+            .map(|item| &item.name)
+            .chain(self.images.unusable.iter().map(|one| &one.name))
+            .chain(&package.classes);
+        let is_ascii = texts.all(|text| text.is_ascii());
+        match place.kind {
+            Kind::Csv => publish(place.name.clone(), &mut |file| {
+                csv(file, &columns, is_ascii, &mut rows)
+            })?,
+            Kind::Lines => publish(place.name.clone(), &mut |file| lines(file, &columns, &mut rows))?,
+            Kind::Parquet => publish(place.name.clone(), &mut |file| {
+                ParquetWriter::write(file, &columns, &mut rows)
+            })?,
+            Kind::Parts => {
+                for part in 0..all.div_ceil(PART_ROWS) {
+                    let write = &mut |file: &File| {
+                        ParquetWriter::write(file, &columns, &mut rows.by_ref().take(PART_ROWS))
+                    };
+                    publish(format!("part-{part:05}.parquet"), write)?;
+                }
+            }
+            Kind::Coco => {
+                publish(place.beside_coco(), &mut |file| {
+                    csv(file, &columns, is_ascii, &mut rows)
+                })?;
+                publish(place.name.clone(), &mut |file| self.coco(file))?;
+            }
+        }
+        drop(rows);
+        place.keep_only(self.base(), &names)?;
+        Ok(counts)
+    }
+
+    fn sorted(&self) -> impl Iterator<Item = anyhow::Result<Cells>> {
+        let mut items = self.images.items.iter().enumerate().peekable();
+        let mut unusable = self.images.unusable.iter().peekable();
+        std::iter::from_fn(move || {
+            let (name, cells) =
+                match unusable.next_if(|bad| items.peek().is_none_or(|(_, item)| bad.name < item.name)) {
+                    Some(bad) => (
+                        &bad.name,
+                        Ok(Cells::from_iter([("error".into(), bad.reason.clone().into())])),
+                    ),
+                    None => {
+                        let (at, item) = items.next()?;
+                        let read = || anyhow::Ok(serde_json::from_slice::<Cells>(&self.rows.cells(at)?)?);
+                        (&item.name, read())
+                    }
+                };
+            Some(cells.map(|mut cells| {
+                cells.insert("file".into(), name.clone().into());
+                cells
+            }))
+        })
+    }
+
+    /// An image's id is the number that its file is named with, if each has its own, and otherwise its name.
+    fn coco(&self, file: &File) -> anyhow::Result<()> {
+        let number = |name: &str| without_extension(last(name)).parse::<u64>().ok();
+        let mut seen = HashSet::new();
+        let has_numbers = self
+            .images
+            .items
+            .iter()
+            .all(|item| number(&item.name).is_some_and(|id| seen.insert(id)));
+        let mut out = BufWriter::new(file);
+        let mut separator = "";
+        write!(out, "[")?;
+        for cells in self.sorted() {
+            let cells = Value::Object(cells?);
+            let name = cells["file"].as_str().unwrap_or_default();
+            let id = number(name)
+                .filter(|_| has_numbers)
+                .map_or(name.into(), Value::from);
+            let [width, height] = ["width", "height"].map(|side| cells[side].as_f64().unwrap_or(0.0));
+            for object in cells["objects"].as_array().into_iter().flatten() {
+                let [left, top, right, bottom] =
+                    ["left", "top", "right", "bottom"].map(|edge| object[edge].as_f64().unwrap_or(0.0));
+                let edges = [
+                    left * width,
+                    top * height,
+                    (right - left) * width,
+                    (bottom - top) * height,
+                ];
+                let result = json!({
+                    "image_id": id, "file_name": name, "category_id": object["class_id"],
+                    "bbox": edges.map(|pixels| (100.0 * pixels).round() / 100.0), "score": object["confidence"],
+                });
+                write!(out, "{}\n{result}", std::mem::replace(&mut separator, ","))?;
+            }
+        }
+        writeln!(out, "\n]")?;
+        Ok(out.flush()?)
+    }
+}
+
+fn lines(
+    file: &File,
+    columns: &[Column],
+    rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+) -> anyhow::Result<()> {
+    let mut out = BufWriter::new(file);
+    for cells in rows {
+        let mut cells = cells?;
+        let all: Cells = columns
+            .iter()
+            .map(|(name, _)| (name.to_string(), cells.remove(*name).unwrap_or_default()))
+            .collect();
+        serde_json::to_writer(&mut out, &all)?;
+        writeln!(out)?;
+    }
+    Ok(out.flush()?)
+}
+
+/// Lists are written as JSON.
+fn csv(
+    mut file: &File,
+    columns: &[Column],
+    is_ascii: bool,
+    rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+) -> anyhow::Result<()> {
+    if !is_ascii {
+        file.write_all(BYTE_ORDER_MARK.as_bytes())?;
+    }
+    let mut out = csv::Writer::from_writer(file);
+    out.write_record(columns.iter().map(|(name, _)| name))?;
+    for cells in rows {
+        let cells = cells?;
+        for (name, _) in columns {
+            let text = match cells.get(*name) {
+                None | Some(Value::Null) => "".into(),
+                Some(Value::String(text)) => inert(text, *name == "file"),
+                Some(other) => other.to_string().into(),
+            };
+            out.write_field(&*text)?;
+        }
+        out.write_record(None::<&str>)?;
+    }
+    Ok(out.flush()?)
+}
+
+/// Text that a spreadsheet does not take for a formula. A path stays a valid one, and is not taken for a number or a date either.
+fn inert(text: &str, is_path: bool) -> Cow<'_, str> {
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']);
+    let has_extension = text
+        .rsplit_once('.')
+        .is_some_and(|(_, end)| end.starts_with(char::is_alphabetic));
+    if is_path && (is_formula || !has_extension) {
+        format!("./{text}").into()
+    } else if is_formula && text.parse::<f64>().is_err() {
+        format!("'{text}").into()
+    } else {
+        text.into()
+    }
+}

@@ -1,0 +1,215 @@
+//! The rounds in which a source becomes a table of answers. The planner chooses each, and workers report what they have found.
+
+use crate::dataset::ObjectRef;
+use crate::digest::Digest;
+use crate::format::Format;
+use crate::model::{Model, is_sure};
+use crate::task::{Backbone, ConvertStep, Lesson, TrainTask};
+use serde::{Deserialize, Serialize};
+
+/// A round has about so many units, as long as each takes from the first to the second number of seconds, and has at most so many files.
+const UNITS: usize = 2048;
+const UNIT_SECONDS: [f64; 2] = [0.5, 60.0];
+const UNIT_FILES_MAX: usize = 2048;
+/// The files in a unit that makes a lesson of all.
+const LESSON_FILES: usize = 64;
+
+/// What happens to the images of a round.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Stage {
+    /// They pass through all steps of the package. A model is a package with one step.
+    Package,
+    /// Only the last step answers them.
+    Model {
+        /// Why no student does; empty if that needs no word.
+        why: String,
+    },
+    /// The model answers them, and its answers become lessons.
+    Teach {
+        /// That of the lessons.
+        format: Format,
+        /// Whether the first unit finds [`Lesson::invariance`].
+        tries_flips: bool,
+    },
+    /// The same for those that a student is unsure of. The others stay without an answer.
+    TeachUnsure(Format, Gate),
+    /// Each unit trains one student. There are no images.
+    Learn(Vec<Course>),
+    /// The model answers them, and the guesses of this student are noted.
+    Prove(Gate),
+    /// The student answers if it may, and otherwise the model does.
+    Cascade(Gate),
+}
+
+/// A student, and the images that it answers.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Gate {
+    /// Its package.
+    pub student: ObjectRef,
+    /// What it reads.
+    pub format: Format,
+    /// The least confidence at which it answers.
+    pub threshold: f32,
+    /// The [`Guess::classes`] that it may not give.
+    pub deferred: Vec<Vec<u16>>,
+}
+
+/// One training of a student.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Course {
+    /// Its epochs are the most.
+    pub task: TrainTask,
+    /// Those of the training that it continues.
+    pub weights: Option<ObjectRef>,
+    /// If this is set, only its head is fitted.
+    pub backbone: Option<Backbone>,
+    /// The budget, which decides the epochs.
+    pub seconds: f64,
+}
+
+/// What a student says about an image.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Guess {
+    /// See [`Model::confidence`].
+    pub confidence: f32,
+    /// See [`Model::classes_in`].
+    pub classes: Vec<u16>,
+}
+
+/// A student after a [`Course`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Learned {
+    /// The place of that course in its round.
+    pub course: usize,
+    /// For a further course.
+    pub weights: ObjectRef,
+    /// Its package.
+    pub student: ObjectRef,
+    /// What its net takes for an image.
+    pub net_seconds: f64,
+    /// For each image of the course's validation.
+    pub guesses: Vec<Guess>,
+}
+
+/// What a unit has found, or all units of a round. Times are CPU seconds, or seconds of a GPU.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Findings {
+    /// All that it has taken.
+    pub seconds: f64,
+    /// The images that have got an answer.
+    pub answered: u64,
+    /// The model's images, with their decoding.
+    pub model: Spent,
+    /// A student's images, with their decoding. Without a student, only the decoding for the lessons.
+    pub student: Spent,
+    /// Of files and columns.
+    pub bytes_read: u64,
+    /// The images whose values came from columns.
+    pub from_columns: u64,
+    /// The model's classes for each image that was taught, proved or audited.
+    pub classes: Vec<Vec<u16>>,
+    /// For the same images, unless they were taught.
+    pub guesses: Vec<Guess>,
+    /// Their images are those of `classes`, in order.
+    pub lessons: Vec<Lesson>,
+    /// See [`Stage::Learn`].
+    pub students: Vec<Learned>,
+}
+
+/// The time for some images.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Spent {
+    /// Their number.
+    pub images: u64,
+    /// For all of them.
+    pub seconds: f64,
+}
+
+/// A round of a table.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Round {
+    /// What it does.
+    pub stage: Stage,
+    /// Stands for the limits of `--faster`. A student's answers count only under the same ones.
+    pub limits: Option<Digest>,
+    /// Stands for all files of the source. A proof holds only for the same ones.
+    pub listing: Digest,
+    /// Until it has ended, only the time that the command itself has taken.
+    pub findings: Findings,
+}
+
+impl Stage {
+    /// That of its tasks.
+    pub fn step(&self) -> ConvertStep {
+        if matches!(self, Stage::Learn(_)) {
+            ConvertStep::Learn
+        } else {
+            ConvertStep::Predict
+        }
+    }
+
+    /// The files in each unit of a round with so many, if one takes about so many seconds.
+    pub fn unit_files(&self, files: usize, seconds: f64) -> usize {
+        if matches!(self, Stage::Teach { .. }) {
+            return LESSON_FILES;
+        }
+        let [least, most] = UNIT_SECONDS.map(|own| ((own / seconds) as usize).clamp(1, UNIT_FILES_MAX));
+        (files / UNITS).clamp(least, most)
+    }
+}
+
+impl Gate {
+    /// Whether such a guess stands.
+    pub fn passes(&self, guess: &Guess) -> bool {
+        is_sure(guess.confidence, self.threshold) && !self.deferred.contains(&guess.classes)
+    }
+}
+
+impl Guess {
+    /// From the probabilities of a student of this model.
+    pub fn of(probabilities: &[f32], model: &Model) -> Guess {
+        Guess {
+            confidence: model.confidence(probabilities),
+            classes: model
+                .classes_in(&model.decision(probabilities), probabilities.len())
+                .into(),
+        }
+    }
+}
+
+impl Findings {
+    /// Adds those of the next unit.
+    pub fn add(&mut self, more: Findings) {
+        self.seconds += more.seconds;
+        self.answered += more.answered;
+        self.model.add(more.model);
+        self.student.add(more.student);
+        self.bytes_read += more.bytes_read;
+        self.from_columns += more.from_columns;
+        self.classes.extend(more.classes);
+        self.guesses.extend(more.guesses);
+        self.lessons.extend(more.lessons);
+        self.students.extend(more.students);
+    }
+}
+
+impl Spent {
+    /// Adds further images.
+    pub fn add(&mut self, more: Spent) {
+        self.images += more.images;
+        self.seconds += more.seconds;
+    }
+
+    /// The mean for an image; 0 without any.
+    pub fn each(self) -> f64 {
+        self.seconds / self.images.max(1) as f64
+    }
+}

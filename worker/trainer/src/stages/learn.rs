@@ -1,0 +1,192 @@
+//! Trains the students of `imgcalc predict --faster`. Lessons, weights and packages are kept with the table, not in a build's base.
+
+use super::steady::Steady;
+use super::{Attempt, Cadence, Context, Observer, steps, student, tidy, train};
+use anyhow::{Context as _, bail};
+use imgcalc_codec::batch::Batch;
+use imgcalc_data::Base;
+use imgcalc_data::predict::{Nets, Work};
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::model::Model;
+use imgcalc_shared::package::Package;
+use imgcalc_shared::predict::{Course, Findings, Learned, Stage};
+use imgcalc_shared::task::{
+    Backbone, ConvertTask, Failure, Input, Lesson, Outcome, StepsTask, Task, TrainTask,
+};
+use imgcalc_shared::training::{Net, Precision};
+use imgcalc_worker::hardware::uses_gpu;
+use imgcalc_worker::stages::failure_of;
+use imgcalc_worker::stages::predict::{self, Meter, try_student};
+use std::time::Duration;
+
+/// The prefix of the keys of features and packages.
+const STUDENTS: &str = "students";
+/// A head is fitted to about so many images, whose features are computed so many at a time.
+const FITTED: u32 = 2048;
+const AT_ONCE: usize = 8;
+/// An epoch also augments its images, and ends with a score.
+const EPOCH_OVERHEAD: f64 = 1.2;
+/// A pretrained net gets a thread for so many of the worker's, up to the next number. More would mostly wait for each other.
+const THREADS: [u16; 2] = [2, 4];
+/// A training is short, and its epochs depend on a measurement. So it is begun again, and not resumed.
+const NEVER: Cadence = Cadence {
+    min: Duration::MAX,
+    max: Duration::MAX,
+};
+
+/// `is_alone` says whether the process has no other task.
+pub fn learn(
+    task: &ConvertTask,
+    token: u64,
+    threads: u16,
+    is_alone: bool,
+    observer: &mut dyn Observer,
+) -> Result<(), Failure> {
+    let meter = Meter::new(uses_gpu().into(), is_alone);
+    let Some(work) = predict::open(task, 0)? else {
+        return Ok(());
+    };
+    let mut all = || {
+        let (Stage::Learn(courses), Nets::Model(package)) = (work.stage(), work.nets()) else {
+            bail!("the round trains no student of a model");
+        };
+        let model = package.model.as_ref().context("only a model has students")?;
+        for nth in work.units(task.portion)? {
+            let students = vec![one(&work, (nth, &courses[nth]), model, token, threads, observer)?];
+            work.note(
+                nth,
+                Vec::new(),
+                Findings {
+                    students,
+                    seconds: meter.lap(),
+                    ..Findings::default()
+                },
+            )?;
+        }
+        Ok(())
+    };
+    all().map_err(failure_of)
+}
+
+fn one(
+    work: &Work,
+    (nth, course): (usize, &Course),
+    model: &Model,
+    token: u64,
+    threads: u16,
+    observer: &mut dyn Observer,
+) -> anyhow::Result<Learned> {
+    let base = work.base();
+    let mut task = course.task.clone();
+    let (Input::Format(format), Some(mut lessons)) = (task.input, task.lessons.take()) else {
+        bail!("a student needs lessons in a format");
+    };
+    if !matches!(task.net, Net::Plain { .. }) {
+        task.threads = (threads / THREADS[0]).clamp(1, THREADS[1]);
+    }
+    let package = student::package(
+        model,
+        task.dataset,
+        lessons.classes,
+        Task::Train(task.clone()).id(),
+        format,
+    );
+    let validation = lessons.validation.clone();
+    // The score after each epoch decides nothing here.
+    lessons.validation.truncate(1);
+    match &course.backbone {
+        Some(backbone) => {
+            imgcalc_engine::set_threads(task.threads.into());
+            lessons.features = features(base, &package, backbone, &lessons.train)?;
+        }
+        None => {
+            let images: u32 = lessons.train.iter().map(|lesson| lesson.images).sum();
+            let epoch = EPOCH_OVERHEAD * f64::from(images) * step_seconds(base, &task, &package, observer)?;
+            task.hyper.epochs = ((course.seconds / epoch).round() as u32).clamp(1, task.hyper.epochs);
+            task.hyper.warmup_epochs = task.hyper.warmup_epochs.min(task.hyper.epochs - 1);
+        }
+    }
+    task.lessons = Some(lessons);
+    let id = Task::Train(task.clone()).id();
+    let attempt = Attempt {
+        token,
+        weights: course.weights.as_ref(),
+    };
+    let outcome = train::run(
+        &task,
+        id,
+        attempt,
+        &mut Context::new(base.clone(), task.threads, NEVER),
+        observer,
+    )?;
+    let weights = outcome
+        .trained()
+        .context("a training gives weights")?
+        .weights
+        .clone();
+    tidy(base, id, token)?;
+    let file = student::export(base, &package, &task.net, &weights)?;
+    let (guesses, net_seconds) = try_student(base, &file, model, &validation)?;
+    Ok(Learned {
+        course: nth,
+        weights,
+        student: base.put_content(STUDENTS, file)?,
+        net_seconds,
+        guesses,
+    })
+}
+
+/// What a step takes for an image on one thread, or on the GPU.
+fn step_seconds(
+    base: &Base,
+    task: &TrainTask,
+    package: &Package,
+    observer: &dyn Observer,
+) -> anyhow::Result<f64> {
+    let timed = StepsTask {
+        net: task.net.clone(),
+        shape: package.shape(),
+        classes: package.classes.len() as u32,
+        precision: Precision::F32,
+        batches: vec![task.hyper.batch_size],
+        threads: 1,
+        hardware: String::new(),
+        cpu_time: true,
+    };
+    let mut steady = Steady::default();
+    steady.limit = Duration::ZERO;
+    let Outcome::ProfileTraining { rows } = steps::run(base, &timed, &mut steady, observer)? else {
+        bail!("the steps were not timed");
+    };
+    Ok(1e-6 * rows[0].step.median_us)
+}
+
+/// Those of the first images of these lessons.
+fn features(
+    base: &Base,
+    package: &Package,
+    backbone: &Backbone,
+    lessons: &[Lesson],
+) -> anyhow::Result<Vec<ObjectRef>> {
+    let mut images = 0;
+    let first = lessons.iter().take_while(|lesson| {
+        images += lesson.images;
+        images - lesson.images < FITTED
+    });
+    let of_some = |some: &[&Lesson]| {
+        let mut values = Vec::new();
+        for lesson in some {
+            let bytes = base.get_verified(&lesson.pictures)?;
+            let batch = Batch::open(&bytes)?;
+            let needed = batch.layout.values(backbone.format.keep());
+            values.extend(
+                batch
+                    .values()?
+                    .chunks(batch.layout.values(batch.format.keep()))
+                    .map(|own| own[..needed].to_vec()),
+            );
+        }
+        Ok(base.put_content(STUDENTS, student::features(base, package, backbone, &values)?)?)
+    };
+    first.collect::<Vec<_>>().chunks(AT_ONCE).map(of_some).collect()
+}
