@@ -265,7 +265,8 @@ impl<'a> Job<'a> {
         match self.obstacle(&classes, rounds.len() > 1) {
             Some(why) => self.by_model(&why),
             None if rounds.len() == 1 => teach(LESSONS, true),
-            None => self.first_courses(self.budget(FIRST_BUDGET * self.plain_seconds())),
+            None => self
+                .first_courses(self.budget(FIRST_BUDGET * self.plain_seconds() / self.students.len() as f64)),
         }
     }
 
@@ -311,7 +312,15 @@ impl<'a> Job<'a> {
         let model = self.model_seconds();
         let plain = self.plain_seconds();
         let open = self.open as f64;
-        let budget = self.budget(NEXT_BUDGET * best.model_share * open * model);
+        // The unsure images that the model has answered are among the student's share.
+        let is_unsure = |round: &&Round| matches!(round.stage, Stage::TeachUnsure(..));
+        let asked: u64 = self
+            .current()
+            .filter(is_unsure)
+            .map(|round| round.findings.answered)
+            .sum();
+        let left = (best.model_share * open - asked as f64).max(0.0);
+        let budget = self.budget(NEXT_BUDGET * left * model);
         if matches!(
             self.current().last().map(|round| &round.stage),
             Some(Stage::TeachUnsure(..))
@@ -329,11 +338,9 @@ impl<'a> Job<'a> {
             .current()
             .filter(|round| matches!(round.stage, Stage::Learn(_)))
             .count();
-        let wanted = UNSURE
-            .of(self.images())
-            .min((best.model_share * open / 2.0) as u64);
+        let wanted = UNSURE.of(self.images()).min((left / 2.0) as u64);
         if trainings < TRAININGS_MAX
-            && best.is_latest
+            && best.has_improved
             && wanted >= UNSURE.1
             && budget >= SECONDS_MIN
             && budget + SEARCH_BUDGET * plain <= room

@@ -66,7 +66,11 @@ impl Removal {
         });
         Ok(Removal {
             builds: builds.to_vec(),
-            bases: gone.iter().map(|(_, build)| build.base.clone()).collect(),
+            bases: gone
+                .iter()
+                .filter(|(_, build)| build.table.is_none())
+                .map(|(_, build)| build.base.clone())
+                .collect(),
             // `tasks` is sorted.
             shared: own
                 .iter()
@@ -84,6 +88,8 @@ pub fn needs(state: &State) -> Needs {
     let builds = state
         .builds()
         .iter()
+        // The build of a table keeps nothing in its base.
+        .filter(|(_, state)| state.build.table.is_none())
         .map(|(id, state)| build_needs(id, &state.build));
     let trainings = state
         .tasks()

@@ -1,6 +1,7 @@
 """`imgcalc find --faster` with a model that spends nearly all its time on nothing, so that any student pays."""
 
 import csv
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -69,6 +70,22 @@ def served(use):
             process.kill()
 
 
+def assert_columns_give_the_table_of_the_files():
+    by_host = served(lambda host: ask(f"classify --host 127.0.0.1:{host._place[1]} photos"))
+    assert "Keep the source" in run("convert photos --like photos-model --out columns").stdout
+    changed, other, *_ = unseen()
+    changed.write_bytes(other.read_bytes())
+    files, columns = (ask(f"predict {source} --model photos-model.onnx --out {source}.jsonl") for source in ["photos", "columns"])
+    assert (files["from_columns"], columns["from_columns"]) == (0, 239) and columns["bytes_read"] < files["bytes_read"]
+    of_files, of_columns = ([json.loads(line) for line in Path(f"{source}.jsonl").read_text().splitlines()] for source in ["photos", "columns"])
+    assert of_files == [row | {"confidence": pytest.approx(row["confidence"], abs=1e-5)} for row in of_columns]
+    sure = {Path("photos", row["file"]): row["class"] for row in of_files if row["step"] != "model"}
+    assert len(by_host) == 240 and len(sure) > 60
+    assert all(sure.get(Path(one["file"]), one["class"]) == one["class"] for one in by_host if Path(one["file"]) != changed)
+    assert "not the columns" in run(f"predict photos --columns columns {MODEL} --out plain.csv").stderr
+    assert "not the columns" not in run(f"predict photos --columns columns {MODEL} --faster --out other.csv").stderr
+
+
 def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have():
     spec = spec_with_one_student("--no-labels")
     assert "students" in run(f"plan {spec}").stdout
@@ -106,6 +123,7 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
             Image.open(file).convert("L" if nth % 4 == 0 else "RGB").save(f"{name}-{nth}.jpg", quality=90, **options)
     plain, *others = (predictor.predict(sorted(Path().glob(f"{name}-*.jpg"))) for name in ["plain", "progressive", "restarts"])
     assert others == [plain, plain] and any(one.step == "keep-4" for one in plain)
+    assert_columns_give_the_table_of_the_files()
 
 
 class Quantised(Wasteful):

@@ -1,21 +1,23 @@
-"""`imgcalc predict`: its tables against the models' own libraries, with students, and from columns."""
+"""`imgcalc predict`: its tables against the models' own libraries, and with students."""
 
+import collections
 import csv
 import json
 import shutil
+import time
+import timeit
 from pathlib import Path
 
 import imgcalc
 import numpy as np
-import pandas
+import onnxruntime
 import pytest
 import tiny
 import torch
 from PIL import Image, ImageOps
-from test_faster import MODEL, Wasteful, served
+from test_faster import MODEL, Wasteful
 from test_kinds import PLAIN, export
 from test_models import COMMAND, ask, run
-from test_students import search
 from torch.nn.functional import avg_pool2d
 
 
@@ -51,19 +53,20 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
     save(module)
     options = {"model_classes": tiny.CLASSES, "resize": "stretch", "filter": "bilinear", "mean": 0, "std": (1, 1, 1), "program": COMMAND[0]}
     summary = imgcalc.predict(Path("photos"), model="model.onnx", out="t.csv", **options)
-    table = pandas.read_csv("t.csv", index_col="file")
-    assert list(table[table.error.notna()].index) == ["cut.jpg", "text.png"] and table.loc["cut.jpg"].drop("error").isna().all()
-    good = table[table.error.isna()]
-    expected = torch.cat([module(tensor(name)) for name in good.index]).softmax(1).detach()
-    assert list(good["class"]) == [tiny.CLASSES[at] for at in expected.argmax(1)] and set(good.step) == {"model"}
-    np.testing.assert_allclose(good.confidence, expected.max(1).values, atol=1e-5)
-    assert (summary["rows"], summary["errors"], summary["passed_over"], summary["classes"]) == (32, 2, 1, dict(good["class"].value_counts()))
-    assert "looked at 0" in run(f"predict photos {MODEL} --out t.csv").stdout
+    table = {row["file"]: row for row in csv.DictReader(Path("t.csv").read_text().splitlines())}
+    good = {name: row["class"] for name, row in table.items() if not row["error"]}
+    assert table.keys() - good.keys() == {"cut.jpg", "text.png"} and not any(table["cut.jpg"][name] for name in ["class", "confidence", "step"])
+    expected = torch.cat([module(tensor(name)) for name in good]).softmax(1).detach()
+    assert list(good.values()) == [tiny.CLASSES[at] for at in expected.argmax(1)]
+    np.testing.assert_allclose([float(table[name]["confidence"]) for name in good], expected.max(1).values, atol=1e-5)
+    assert (summary["rows"], summary["errors"], summary["passed_over"], summary["steps"]) == (32, 2, 1, {"model": 30})
+    assert summary["classes"] == collections.Counter(good.values())
+    assert "with 0 from this run" in run(f"predict photos {MODEL} --out t.csv").stdout
     with pytest.raises(imgcalc.PredictError, match="other preprocessing"):
         imgcalc.predict("photos", model="model.onnx", out="t.csv", **options | {"filter": "bicubic"})
     assert "COCO" in run(f"predict photos {MODEL} --out t.json", fails=True).stderr
     assert "need at least" in ask(f"predict photos/red/2.jpg {MODEL} --out one.jsonl --faster")["faster"]["no_students"]
-    assert [(row["file"], row["class"]) for row in lines("one.jsonl")] == [("2.jpg", good["class"]["red/2.jpg"])]
+    assert [(row["file"], row["class"]) for row in lines("one.jsonl")] == [("2.jpg", good["red/2.jpg"])]
 
 
 def test_every_kind_of_answer_has_its_columns():
@@ -110,8 +113,14 @@ def test_coco_results_have_a_detector_s_boxes_in_pixels_and_a_table_beside_them(
 
 
 def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
-    tiny.photos("photos", 2400)
-    save(Wasteful(320))
+    tiny.photos("photos", 4000)
+    save(Wasteful())
+    # No student is trained unless the model would take about a minute, so it gets 25 ms for an image on any machine.
+    options = onnxruntime.SessionOptions()
+    options.intra_op_num_threads = 1
+    session = onnxruntime.InferenceSession("model.onnx", options)
+    seconds = min(timeit.repeat(lambda: session.run(None, {"x": np.zeros((8, 3, 32, 32), np.float32)}), timer=time.thread_time, number=1)) / 8
+    save(Wasteful(16 * round(6 * (0.025 / seconds) ** 0.5)))
     Path("photos/bad.jpg").write_text("hello")
     line = f"predict photos {MODEL} --out t.jsonl --faster --lose 15% --protect red"
     summary = ask(line)
@@ -121,27 +130,9 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
     before = np.array([tiny.CLASSES[module(tensor(row["file"])).argmax()] for row in rows])
     after = np.array([row["class"] for row in rows])
     by_student = np.array([row["step"] != "model" for row in rows])
-    assert len(rows) == 2400 and by_student.sum() > 600 and np.mean(before != after) <= 0.15
+    assert len(rows) == 4000 and by_student.sum() > 1000 and np.mean(before != after) <= 0.15
     assert np.mean(after[before == "red"] == "red") >= 0.8 and np.mean((before != after)[~by_student]) < 0.01
     assert proof["classes"]["proofs"][1]["of"] == {"class": "red"}
     shutil.copy("photos/red/2.jpg", "photos/new.jpg")
     text = " ".join(run(line).stdout.split())
-    assert "looked at 1 " in text and "With 95 % certainty, at most 15 %" in text and "With all set-up" in text
-
-
-def test_students_read_columns_and_give_the_table_of_the_files():
-    tiny.photos("photos", 300)
-    save(Wasteful())
-    search(f"{MODEL} --student none --lose 20% --protect none", "plain = [[8, 8]]\nepochs = 24")
-    by_host = served(lambda host: ask(f"classify --host 127.0.0.1:{host._place[1]} photos"))
-    assert "Keep the source" in run("convert photos --like photos-model --out columns").stdout
-    shutil.copy("photos/blue/0.jpg", "photos/red/2.jpg")
-    files = ask("predict photos --model photos-model.onnx --out files.jsonl")
-    columns = ask("predict columns --model photos-model.onnx --out columns.jsonl")
-    assert (files["from_columns"], columns["from_columns"]) == (0, 299) and columns["bytes_read"] < 0.7 * files["bytes_read"]
-    for one, other in zip(lines("files.jsonl"), lines("columns.jsonl"), strict=True):
-        assert one == other | {"confidence": pytest.approx(other["confidence"], abs=1e-5)}
-    answers = {f"photos/{row['file']}": row for row in lines("files.jsonl") if row["step"] != "model" and row["file"] != "red/2.jpg"}
-    assert len(by_host) == 300 and len(answers) > 100 and all(answers.get(one["file"], one)["class"] == one["class"] for one in by_host)
-    assert "not the columns" in run(f"predict photos --columns columns {MODEL} --out plain.csv").stderr
-    assert "not the columns" not in run(f"predict photos --columns columns {MODEL} --faster --out other.csv").stderr
+    assert "with 1 from this run" in text and "With 95 % certainty, at most 15 %" in text and "With all set-up" in text

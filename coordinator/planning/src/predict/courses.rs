@@ -13,6 +13,8 @@ const BATCH: u32 = 32;
 /// More epochs teach a small net, and a pretrained one, nothing more.
 const SMALL_EPOCHS: u32 = 80;
 const PRETRAINED_EPOCHS: u32 = 8;
+/// A training is followed by another only if it has left at most this share of the time.
+const IMPROVED: f64 = 0.85;
 /// The most images to learn from; the latest count.
 const LESSONS_MAX: u32 = 40_000;
 
@@ -21,8 +23,8 @@ pub(super) struct Taught<'a> {
     student: &'a Student,
     format: Format,
     learned: &'a Learned,
-    /// Whether it comes from the latest round of trainings.
-    pub(super) is_latest: bool,
+    /// Whether it comes from the latest round of trainings, and is clearly better than those before.
+    pub(super) has_improved: bool,
     /// The share of the images that it would leave to the model.
     pub(super) model_share: f64,
     /// For an image, without the model's share and with it.
@@ -59,7 +61,11 @@ impl<'a> Job<'a> {
             let Stage::Learn(courses) = &round.stage else {
                 continue;
             };
-            all.iter_mut().for_each(|earlier| earlier.is_latest = false);
+            all.iter_mut().for_each(|earlier| earlier.has_improved = false);
+            let before = all
+                .iter()
+                .map(|earlier| earlier.seconds)
+                .fold(f64::INFINITY, f64::min);
             all.extend(round.findings.students.iter().filter_map(|learned| {
                 let task = &courses.get(learned.course)?.task;
                 let is_it = |student: &&Student| {
@@ -72,14 +78,15 @@ impl<'a> Job<'a> {
                 let model_share =
                     Trials::new(self, validation.classes.iter().zip(&learned.guesses)).hoped_share();
                 let student_seconds = self.decoding_seconds() + learned.net_seconds;
+                let seconds = student_seconds + model_share * self.model_seconds();
                 Some(Taught {
                     student,
                     format: self.format_of(student),
                     learned,
-                    is_latest: true,
+                    has_improved: seconds <= IMPROVED * before,
                     model_share,
                     student_seconds,
-                    seconds: student_seconds + model_share * self.model_seconds(),
+                    seconds,
                 })
             }));
         }

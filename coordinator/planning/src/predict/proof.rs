@@ -164,6 +164,33 @@ impl<'a> Trials<'a> {
         all[..count].last().copied().unwrap_or(NEVER)
     }
 
+    /// Of this gate and some with higher thresholds, the one that leaves the fewest images to the model once it is guarded.
+    fn fastest_guarded(&self, proved: Gate) -> Option<Gate> {
+        let mut higher = self.thresholds();
+        higher.retain(|&threshold| threshold > proved.threshold);
+        // The steps grow, because a slightly higher threshold often satisfies the guard.
+        let step = |nth: usize| {
+            higher
+                .iter()
+                .rev()
+                .nth(higher.len() * nth * nth / GUARD_STEPS.pow(2))
+                .copied()
+        };
+        let gates = [proved.threshold]
+            .into_iter()
+            .chain((1..GUARD_STEPS).filter_map(step))
+            .map(|threshold| {
+                let gate = self.guarded(Gate {
+                    threshold,
+                    ..proved.clone()
+                });
+                (self.model_share(|guess| gate.passes(guess)), gate)
+            });
+        gates
+            .min_by(|one, other| one.0.total_cmp(&other.0))
+            .map(|(_, gate)| gate)
+    }
+
     /// Defers the answers into which endangered classes fall, until there are none.
     fn guarded(&self, mut gate: Gate) -> Gate {
         while let Some(rule) = &self.rule {
@@ -182,8 +209,9 @@ impl<'a> Trials<'a> {
 
 impl Proof {
     /// From the samples among these rounds, if there are any.
-    pub(super) fn of<'r>(job: &Job, rounds: impl Iterator<Item = &'r Round>) -> Option<Proof> {
+    pub(super) fn of<'r>(job: &Job, rounds: impl Iterator<Item = &'r Round> + Clone) -> Option<Proof> {
         let samples: Vec<&Round> = rounds
+            .clone()
             .filter(|round| matches!(round.stage, Stage::Prove(_)))
             .collect();
         let Stage::Prove(student) = &samples.first()?.stage else {
@@ -192,37 +220,37 @@ impl Proof {
         let found = || samples.iter().map(|round| &round.findings);
         let trials = Trials::new(job, found().flat_map(|own| own.classes.iter().zip(&own.guesses)));
         let first = samples[0].findings.guesses.len();
+        // The images that the model has answered before cannot change, so the others may change a little more.
+        let earlier = rounds
+            .clone()
+            .take_while(|round| !matches!(round.stage, Stage::Prove(_)));
+        let answered: u64 = earlier.map(|round| round.findings.answered).sum();
+        let drawn_from = job.open + found().map(|own| own.answered).sum::<u64>();
+        let lose = trials.lose * (answered + drawn_from) as f64 / drawn_from.max(1) as f64;
         let proved = trials.lowest(|changed| {
             let of_first = changed.partition_point(|&at| at < first);
             let losses = trials.losses(changed);
-            binomial::upper(of_first as f64, first as f64, Z) <= trials.lose
+            binomial::upper(of_first as f64, first as f64, Z) <= lose
                 && trials
                     .rule
                     .iter()
                     .flat_map(|rule| rule.proofs(&losses, Z))
                     .all(|own| own.holds)
         });
-        let mut higher = trials.thresholds();
-        higher.retain(|&threshold| threshold > proved);
-        // The steps grow, because a slightly higher threshold often satisfies the guard.
-        let step = |nth: usize| {
-            higher
-                .iter()
-                .rev()
-                .nth(higher.len() * nth * nth / GUARD_STEPS.pow(2))
-                .copied()
-        };
-        let gates = [proved]
-            .into_iter()
-            .chain((1..GUARD_STEPS).filter_map(step))
-            .map(|threshold| {
-                let gate = trials.guarded(Gate {
-                    threshold,
-                    ..student.clone()
-                });
-                (trials.model_share(|guess| gate.passes(guess)), gate)
-            });
-        let (model_share, gate) = gates.min_by(|one, other| one.0.total_cmp(&other.0))?;
+        let used = rounds.into_iter().find_map(|round| {
+            if let Stage::Cascade(gate) = &round.stage {
+                Some(gate.clone())
+            } else {
+                None
+            }
+        });
+        let gate = used.or_else(|| {
+            trials.fastest_guarded(Gate {
+                threshold: proved,
+                ..student.clone()
+            })
+        })?;
+        let model_share = trials.model_share(|guess| gate.passes(guess));
         let changed = trials.changed(|guess| gate.passes(guess));
         let classes: Vec<&[u16]> = trials.images.iter().map(|(classes, _)| *classes).collect();
         let mut spent = Spent::default();

@@ -51,7 +51,7 @@ impl Place {
     pub fn of(text: &str) -> anyhow::Result<Place> {
         let (location, folder, name) = match arguments::base(text, "".as_ref()).map_err(anyhow::Error::msg)? {
             Location::Local(path) => {
-                let path = resolved(&path);
+                let path: PathBuf = resolved(&path).components().collect();
                 ensure!(
                     path.is_file() || path.is_dir() || !path.exists(),
                     "it must be a file or a folder, because later runs continue it"

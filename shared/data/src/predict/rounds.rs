@@ -173,9 +173,9 @@ impl Table {
         self.plan = pass::load(&self.state.out, &self.state.key(".plan"))?;
         if let Some(mut plan) = self.plan.take_if(|plan| plan.round.limits != self.limits) {
             self.gather(&plan.round, false, observer)?;
-            // It has gaps, so neither its findings nor its stage may count.
+            // It has gaps, so only the model's rows may count.
+            plan.round.limits = Some(Digest::of(b""));
             plan.round.stage = Stage::Learn(Vec::new());
-            plan.round.listing = Digest::of(b"");
             self.end(plan)?;
         }
         Ok(())

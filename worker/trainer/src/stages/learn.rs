@@ -26,6 +26,8 @@ const FITTED: u32 = 2048;
 const AT_ONCE: usize = 8;
 /// An epoch also augments its images, and ends with a score.
 const EPOCH_OVERHEAD: f64 = 1.2;
+/// A single epoch has no warm-up, so it gets this share of the rate. At the full rate, a pretrained net forgets what it knew.
+const COLD_RATE: f64 = 1.0 / 6.0;
 /// A pretrained net gets a thread for so many of the worker's, up to the next number. More would mostly wait for each other.
 const THREADS: [u16; 2] = [2, 4];
 /// A training is short, and its epochs depend on a measurement. So it is begun again, and not resumed.
@@ -101,9 +103,18 @@ fn one(
         }
         None => {
             let images: u32 = lessons.train.iter().map(|lesson| lesson.images).sum();
-            let epoch = EPOCH_OVERHEAD * f64::from(images) * step_seconds(base, &task, &package, observer)?;
+            // Frozen layers save about as much as the rest of an epoch takes.
+            let overhead = if lessons.frozen.is_some() {
+                1.0
+            } else {
+                EPOCH_OVERHEAD
+            };
+            let epoch = overhead * f64::from(images) * step_seconds(base, &task, &package, observer)?;
             task.hyper.epochs = ((course.seconds / epoch).round() as u32).clamp(1, task.hyper.epochs);
-            task.hyper.warmup_epochs = task.hyper.warmup_epochs.min(task.hyper.epochs - 1);
+            if task.hyper.epochs == 1 {
+                task.hyper.warmup_epochs = 0;
+                task.hyper.learning_rate *= COLD_RATE;
+            }
         }
     }
     task.lessons = Some(lessons);

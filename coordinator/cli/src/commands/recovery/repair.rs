@@ -6,7 +6,7 @@ use crate::run::local::LocalCoordinator;
 use crate::show::watch;
 use anyhow::{bail, ensure};
 use imgcalc_client::source::Source;
-use imgcalc_client::target::Target;
+use imgcalc_client::target::{Target, with_answer};
 use imgcalc_coordinator::leader::Maintenance;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::BuildView;
@@ -35,7 +35,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let mut source = target.source().await?;
     let id = source.find(Some(&arguments.build)).await?;
-    let view = source.view(&id).await?;
+    let view = with_answer(source.view(&id).await?)?;
     let base = block_in_place(|| Base::open_existing(&view.build.base))?;
     // In a base that is not mounted, or not the right one, every object would seem to be lost.
     block_in_place(|| dataset::load_manifest(&base, &view.build.dataset))?;

@@ -133,7 +133,7 @@ impl Summary {
         facts.push((
             "rows",
             format!(
-                "{}; this run has looked at {}",
+                "{}, with {} from this run",
                 grouped(counts.rows),
                 grouped(self.new)
             ),
@@ -150,9 +150,9 @@ impl Summary {
         }));
         let others = |name: &String| {
             (
-                "no images, and no rows",
+                "other files",
                 format!(
-                    "{} files, such as {}",
+                    "{}, such as {}",
                     grouped(self.passed_over as u64),
                     printable(name)
                 ),
