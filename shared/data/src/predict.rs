@@ -66,7 +66,18 @@ pub struct Table {
     /// That of the round that has not ended.
     plan: Option<Plan>,
     columns: Option<Converted>,
+    /// Whether any file that got its row under these limits has been deleted or changed since.
+    pub has_lost_rows: bool,
     pub warnings: Vec<String>,
+}
+
+/// At the first round.
+fn state(base: Base) -> State {
+    State {
+        out: base,
+        prefix: PREFIX.into(),
+        round: 0,
+    }
 }
 
 impl Table {
@@ -80,11 +91,7 @@ impl Table {
         limits: Option<Digest>,
         observer: &dyn Observer,
     ) -> anyhow::Result<Table> {
-        let state = State {
-            out: base,
-            prefix: PREFIX.into(),
-            round: 0,
-        };
+        let state = state(base);
         let key = state.claim_key();
         pass::store(&state.out, &key, &(&images.source, identity))?;
         let (source, known): (String, Digest) = pass::read(&state.out, &key)?;
@@ -110,6 +117,7 @@ impl Table {
             ended: Vec::new(),
             plan: None,
             columns: None,
+            has_lost_rows: false,
             warnings: Vec::new(),
         };
         table.catch_up(observer)?;

@@ -64,7 +64,7 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
     assert "with 0 from this run" in run(f"predict photos {MODEL} --out t.csv").stdout
     with pytest.raises(imgcalc.PredictError, match="other preprocessing"):
         imgcalc.predict("photos", model="model.onnx", out="t.csv", **options | {"filter": "bicubic"})
-    assert "COCO" in run(f"predict photos {MODEL} --out t.json", fails=True).stderr
+    assert "COCO" in run(f"predict photos {MODEL} --out t.json", fails=True).stderr and not Path(".t.json.imgcalc").exists()
     assert "need at least" in ask(f"predict photos/red/2.jpg {MODEL} --out one.jsonl --faster")["faster"]["no_students"]
     assert [(row["file"], row["class"]) for row in lines("one.jsonl")] == [("2.jpg", good["red/2.jpg"])]
 
@@ -136,3 +136,6 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
     shutil.copy("photos/red/2.jpg", "photos/new.jpg")
     text = " ".join(run(line).stdout.split())
     assert "with 1 from this run" in text and "With 95 % certainty, at most 15 %" in text and "With all set-up" in text
+    Path("photos/red/2.jpg").unlink()
+    text = run(line).stdout
+    assert "certainty" not in text and "Files have been deleted" in text

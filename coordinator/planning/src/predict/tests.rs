@@ -16,10 +16,10 @@ use crate::spec::folder;
 
 /// Recorded on one core for docs/benchmarks/predict.md: the seconds of a ResNet-50, of a student's decoding and of its net for an
 /// image; of the command for each file of the source, and for each that it draws from; and of a round's start on a worker.
-const MODEL: f64 = 0.075;
-const DECODING: f64 = 0.000_6;
-const NET: f64 = 0.002_5;
-const COMMAND: f64 = 0.000_012;
+const MODEL: f64 = 0.118;
+const DECODING: f64 = 0.000_7;
+const NET: f64 = 0.003_6;
+const COMMAND: f64 = 0.000_015;
 const DRAW: f64 = 0.000_000_1;
 const START: f64 = 2.0;
 /// A larger folder is simulated by a sample of this size.

@@ -126,16 +126,20 @@ impl Root {
 
     /// Fails unless this process finds one of these files. A disk that is not mounted must not pass for deleted files.
     pub(crate) fn check_sight(&self, witnesses: &[Item]) -> anyhow::Result<()> {
+        let mut refusal = None;
         for item in witnesses {
             let exists = match self.entry(item).blob.place {
-                Place::File(path) => reach::check(&path).map(|()| path.exists())?,
-                Place::Object(store, key) => store.base.exists(&key)?,
-                _ => true,
+                Place::File(path) => reach::check(&path).map(|()| path.exists()),
+                Place::Object(store, key) => Ok(store.base.exists(&key)?),
+                _ => Ok(true),
             };
-            if exists {
-                return Ok(());
+            match exists {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                Err(why) => refusal = refusal.or(Some(why)),
             }
         }
+        refusal.map_or(Ok(()), Err)?;
         ensure!(
             witnesses.is_empty(),
             "cannot read the source: this machine does not find its files in {}",
@@ -175,6 +179,11 @@ impl Listing {
     /// Fails where a listing by this process would.
     pub(crate) fn into_scan(self) -> anyhow::Result<Scan> {
         let root = Root::open(&self.root)?;
+        if let Root::Folder(folder) = &root
+            && !self.is_file
+        {
+            reach::check(folder)?;
+        }
         let witnesses: Vec<Item> = self.files.iter().flatten().take(WITNESSES).cloned().collect();
         root.check_sight(&witnesses)?;
         for link in &self.links {

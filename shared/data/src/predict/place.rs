@@ -184,6 +184,18 @@ impl Place {
         Ok(base)
     }
 
+    /// Deletes the hidden folder on this machine if no run has claimed it.
+    pub fn tidy(base: &Base) {
+        let state = super::state(base.clone());
+        if let Some(folder) = base
+            .folder()
+            .filter(|_| base.exists(&state.claim_key()) == Ok(false))
+        {
+            // It does no harm if it stays.
+            let _ = std::fs::remove_dir_all(folder);
+        }
+    }
+
     /// The length and checksum of a file that we have written; `None` if there is no file.
     fn own(&self, folder: &Base, name: &str, written: &Written) -> anyhow::Result<Option<(u64, u32)>> {
         let Some(bytes) = folder.head(name)? else {
@@ -201,7 +213,7 @@ impl Place {
         let why = if written.iter().any(|own| own.0 == name) {
             "has been changed since it was written, so it is not replaced; move it away, and the same command writes it again"
         } else {
-            "exists, and was not written by `imgcalc predict`; choose another --out, or move it away"
+            "exists, and no hidden folder beside it says that `imgcalc predict` has written it; choose another --out, or move it away"
         };
         ensure!(
             has(Some(sum.sum())),

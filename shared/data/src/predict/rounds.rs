@@ -234,6 +234,7 @@ impl Table {
                     continue;
                 };
                 for (at, row) in places.into_iter().zip(&note.rows) {
+                    self.has_lost_rows |= at.is_none() && trusts_students && !row.is_passing;
                     at.map_or(Ok(()), |at| self.rows.set(at, row))?;
                 }
                 findings.add(note.findings);

@@ -10,6 +10,7 @@ use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use anyhow::{Context, ensure};
 use imgcalc_codec::sealed::checksum;
+use imgcalc_program::printable;
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::digest::Digest;
 use rayon::prelude::*;
@@ -19,6 +20,7 @@ use super::Place;
 
 /// That of the files that `imgcalc encode` writes.
 const ENCODED: [&str; 1] = ["ic"];
+const TAR_BLOCK: u64 = 512;
 
 /// All that gets a row.
 pub struct Images {
@@ -66,7 +68,7 @@ impl Images {
             unusable: Vec::new(),
             root: root.clone(),
         };
-        images.take(scan, |file| root.item(file));
+        images.take(scan, |file| loose(root.item(file)));
         let mut progress = Step::start(observer, "listing containers", containers.len() as u64, 0);
         for some in containers.chunks(rayon::current_num_threads()) {
             let opened: Vec<_> = some
@@ -79,6 +81,12 @@ impl Images {
                     origin: Some(Origin::Member(root.item(container)).into()),
                     ..root.item(file)
                 };
+                if members.is_ok() && is_cut_tar(container) {
+                    images.unusable.push(Skipped {
+                        name: container.name.clone(),
+                        reason: "it is truncated, so some of its images may be missing".into(),
+                    });
+                }
                 match members {
                     Ok(scan) => images.take(scan, member),
                     Err(why) => images.unusable.push(Skipped {
@@ -91,7 +99,13 @@ impl Images {
         }
         images.sort();
         if let ([], [only]) = (&images.items[..], &images.unusable[..]) {
-            anyhow::bail!("{} cannot be used: {}", only.name, only.reason);
+            ensure!(
+                only.reason.starts_with(&only.name),
+                "{} cannot be used: {}",
+                only.name,
+                only.reason
+            );
+            anyhow::bail!("{}", only.reason);
         }
         ensure!(!images.items.is_empty(), "the source holds no image files");
         Ok(images)
@@ -150,6 +164,26 @@ impl Images {
         });
         self.digest = Digest::of_value(&parts.collect::<Vec<u64>>());
     }
+}
+
+/// Named by its own path. A scan takes a backslash in it for the end of a folder.
+fn loose(mut item: Item) -> Item {
+    if let Some(Origin::Path(path)) = item.origin.as_deref() {
+        item.name = printable(path);
+    }
+    item
+}
+
+/// A tar file ends with blocks of zeros. Without them, its reader cannot tell whether more members were to come.
+fn is_cut_tar(file: &Entry) -> bool {
+    let bytes = file.blob.bytes;
+    let end = || file.blob.part(bytes.saturating_sub(TAR_BLOCK)..bytes);
+    ends_in(&file.name, &["tar"])
+        && file
+            .blob
+            .start(TAR_BLOCK)
+            .is_ok_and(|start| start.get(257..262) == Some(b"ustar"))
+        && end().is_ok_and(|end| end.iter().any(|&byte| byte != 0))
 }
 
 pub(super) fn container_of(item: &Item) -> Option<&Item> {

@@ -196,7 +196,7 @@ fn a_file_that_is_not_ours_is_never_replaced() {
         crate::local_files::write(&bench.path(name), b"mine").unwrap();
     }
     assert!(
-        refusal("mine.csv").contains("was not written by")
+        refusal("mine.csv").contains("no hidden folder")
             && refusal("boxes.json").contains("boxes.images.csv")
     );
     assert!(refusal("folder").contains("not empty") && refusal("t.xlsx").contains(".csv"));
@@ -236,6 +236,26 @@ fn members_of_archives_get_rows_and_names_stay_text() {
         "\"é,\"\"x\"\".jpg\",-1,,model,",
     ];
     assert_eq!([&rows[1..2], &rows[3..]].concat(), expected);
+}
+
+#[test]
+fn a_cut_archive_a_backslash_and_a_deleted_file_do_not_pass_unnoticed() {
+    let bench = Bench::new(&[("a\\b.jpg", "one"), ("a/b.jpg", "two")]);
+    bench.put(
+        "cut.tar",
+        &tar_of(&[("1.jpg", b"six".to_vec()), ("2.jpg", b"ten".to_vec())])[..1024],
+    );
+    let cut = "cut.tar,,,,\"it is truncated, so some of its images may be missing\"";
+    let table = bench.run("t.csv").unwrap().1;
+    assert!(
+        table.contains(cut) && table.contains(",one,,model,") && table.contains("a/b.jpg,two"),
+        "{table}"
+    );
+    let has_lost_rows = || bench.open_as("t.csv", b"model").unwrap().has_lost_rows;
+    bench.put("new.jpg", b"new");
+    assert!(!has_lost_rows());
+    fs::remove_file(bench.path("source/a/b.jpg")).unwrap();
+    assert!(has_lost_rows());
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! A round as a worker sees it: the units that are not done, their files, and their notes.
 
+use super::Nets;
 use super::cells::Row;
 use super::columns::Reader;
 use super::files::Files;
 use super::rounds::{List, Note, Plan, Request};
-use super::{Nets, PREFIX};
 use crate::Base;
 use crate::pass::listing::{Item, Root};
 use crate::pass::{self, State};
@@ -54,9 +54,8 @@ impl Work {
             )
         })?;
         let state = State {
-            out: base.clone(),
-            prefix: PREFIX.into(),
             round: request.round,
+            ..super::state(base.clone())
         };
         if base.exists(&state.key(".done"))? {
             return Ok(None);

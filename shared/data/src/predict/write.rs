@@ -32,7 +32,7 @@ pub struct Counts {
     pub rows: u64,
     /// For each class, the images that have it.
     pub classes: BTreeMap<String, u64>,
-    /// The images whose list of objects or labels is empty.
+    /// The images whose list of objects or labels is empty, or for which no class reaches the threshold.
     pub nothing_found: u64,
     /// For each step, the images that it has answered.
     pub steps: BTreeMap<String, u64>,
@@ -48,6 +48,7 @@ impl Counts {
         };
         let text = |name: &str| cells.get(name).and_then(Value::as_str);
         self.rows += 1;
+        self.nothing_found += u64::from(cells.contains_key("confidence") && !cells.contains_key("class"));
         if let Some(reason) = text("error") {
             self.errors += 1;
             self.first_errors
@@ -138,6 +139,17 @@ impl Table {
         }
         drop(rows);
         place.keep_only(self.base(), &names)?;
+        let has_any_number = || self.images.items.iter().any(|item| number(&item.name).is_some());
+        if let Some(name) = place
+            .is_coco()
+            .then(|| self.without_number())
+            .flatten()
+            .filter(|_| has_any_number())
+        {
+            let warning =
+                format!("image_id is each file's name, because {name} is not named with a number of its own");
+            self.warnings.push(warning);
+        }
         Ok(counts)
     }
 
@@ -164,15 +176,16 @@ impl Table {
         })
     }
 
+    /// The first file that is not named with a number of its own.
+    fn without_number(&self) -> Option<&str> {
+        let mut seen = HashSet::new();
+        let mut names = self.images.items.iter().map(|item| &*item.name);
+        names.find(|name| number(name).is_none_or(|id| !seen.insert(id)))
+    }
+
     /// An image's id is the number that its file is named with, if each has its own, and otherwise its name.
     fn coco(&self, file: &File) -> anyhow::Result<()> {
-        let number = |name: &str| without_extension(last(name)).parse::<u64>().ok();
-        let mut seen = HashSet::new();
-        let has_numbers = self
-            .images
-            .items
-            .iter()
-            .all(|item| number(&item.name).is_some_and(|id| seen.insert(id)));
+        let has_numbers = self.without_number().is_none();
         let mut out = BufWriter::new(file);
         let mut separator = "";
         write!(out, "[")?;
@@ -202,6 +215,10 @@ impl Table {
         writeln!(out, "\n]")?;
         Ok(out.flush()?)
     }
+}
+
+fn number(name: &str) -> Option<u64> {
+    without_extension(last(name)).parse().ok()
 }
 
 fn lines(

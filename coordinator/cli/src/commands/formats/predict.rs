@@ -82,12 +82,15 @@ pub(crate) async fn run(
     let (source, columns) = block_in_place(|| arguments.source())?;
     let images = block_in_place(|| Images::list(&source, &place, &Display::new()))?;
     let base = block_in_place(|| place.open())?;
-    let mut answerer =
-        block_in_place(|| nets::Answerer::open(&arguments, &base, images.count(), columns.as_ref()))?;
-    ensure!(
-        !place.is_coco() || answerer.package.answer() == Answer::Objects,
-        "a .json file is for a detector's COCO results; for this model, let --out end in .jsonl, .csv or .parquet"
-    );
+    let answerer = || {
+        let answerer = nets::Answerer::open(&arguments, &base, images.count(), columns.as_ref())?;
+        ensure!(
+            !place.is_coco() || answerer.package.answer() == Answer::Objects,
+            "a .json file is for a detector's COCO results; for this model, let --out end in .jsonl, .csv or .parquet"
+        );
+        Ok(answerer)
+    };
+    let mut answerer = block_in_place(|| answerer().inspect_err(|_| Place::tidy(&base)))?;
     let columns = columns.filter(|own| answerer.takes(own));
     let mut places = vec![source, base.url().into()];
     places.extend(columns.iter().map(|own| own.url().into()));

@@ -4,7 +4,9 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
 from .client import _installed
@@ -36,8 +38,17 @@ def predict(
     With `progress`, its progress and warnings go to `sys.stderr`. `program` is the path of `imgcalc`; the default is the one
     installed with this package, or else the one in PATH.
     """
-    words = [word for name, value in {"model": model, "out": out, **options}.items() for word in _words(name, value)]
-    command = [os.fspath(program or _installed()), "predict", "--json", *words, "--", os.fspath(source)]
+    with tempfile.TemporaryDirectory() as folder:
+        names = options.get("model_classes")
+        if isinstance(names, Iterable) and not isinstance(names, str):
+            # A name may have commas of its own.
+            options["model_classes"] = Path(folder, "classes.json")
+            options["model_classes"].write_text(json.dumps(dict(names) if isinstance(names, Mapping) else [str(name) for name in names]))
+        words = [word for name, value in {"model": model, "out": out, **options}.items() for word in _words(name, value)]
+        return _run([os.fspath(program or _installed()), "predict", "--json", *words, "--", os.fspath(source)], progress)
+
+
+def _run(command: list[str], progress: bool) -> dict[str, Any]:
     try:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8", errors="replace")
     except OSError as error:

@@ -14,6 +14,8 @@ use serde::Serialize;
 /// The most classes and errors in the text. The JSON has all classes, and the table all errors.
 const CLASSES_MAX: usize = 12;
 const ERRORS_MAX: usize = 3;
+const OUTDATED: &str = "Files have been deleted or changed since the proof, which was about the files of that time. The student's mistakes may be a \
+                        larger share of those that remain, and may be all that is left of a class. For a new proof, choose another --out.";
 
 /// The field names are part of the public interface.
 #[derive(Serialize)]
@@ -51,6 +53,8 @@ struct Faster {
     lose: Option<f64>,
     /// One for each time that a student has answered new files.
     proofs: Vec<Proof>,
+    /// Whether files have been deleted or changed since. The proofs then say nothing about the shares among the others.
+    is_outdated: bool,
     /// Why the model has answered the latest files alone.
     no_students: Option<String>,
     /// Of all runs with these limits.
@@ -83,6 +87,7 @@ impl Summary {
             Faster {
                 lose: Some(faster.limits.lose),
                 proofs: job.proofs(),
+                is_outdated: table.has_lost_rows,
                 no_students: rounds.iter().filter(is_current).find_map(why),
                 gain: job.gain(if run.files > 0 { run.rest_seconds() } else { 0.0 }),
             }
@@ -225,7 +230,9 @@ impl Audit {
 impl Faster {
     fn text(&self) -> String {
         let mut sentences = Vec::new();
-        if let Some((proof, lose)) = self.proofs.last().zip(self.lose) {
+        if self.is_outdated && !self.proofs.is_empty() {
+            sentences.push(OUTDATED.into());
+        } else if let Some((proof, lose)) = self.proofs.last().zip(self.lose) {
             let recalls = proof
                 .classes
                 .iter()
