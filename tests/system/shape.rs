@@ -344,8 +344,9 @@ fn the_domain_is_pure() {
     let pure = folders
         .iter()
         .flat_map(|folder| sources(&root().join(folder), &["rs"]));
-    // This test takes its number of runs from the environment, and prints its table.
-    for file in pure.filter(|file| !file.ends_with("tests/recall_simulation.rs")) {
+    // These tests take their numbers of runs from the environment, and print their tables.
+    let simulations = ["tests/recall_simulation.rs", "predict/tests.rs"];
+    for file in pure.filter(|file| !simulations.iter().any(|own| file.ends_with(own))) {
         let text = code(&file);
         for word in IMPURE {
             let last = word.trim_end();

@@ -1,0 +1,299 @@
+//! A simulated folder, whose students have Gaussian scores.
+
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::predict::{Findings, Guess, Learned};
+use imgcalc_shared::random::Random;
+use imgcalc_shared::task::Lesson;
+use serde_json::json;
+
+use crate::predict::*;
+use crate::spec::folder;
+
+/// Recorded on one core for docs/benchmarks/predict.md: the seconds of a ResNet-50, of a student's decoding and of its net for an
+/// image; of the command for each file of the source, and for each that it draws from; and of a round's start on a worker.
+const MODEL: f64 = 0.118;
+const DECODING: f64 = 0.000_7;
+const NET: f64 = 0.003_6;
+pub(super) const COMMAND: f64 = 0.000_015;
+pub(super) const DRAW: f64 = 0.000_000_1;
+pub(super) const START: f64 = 2.0;
+/// A larger folder is simulated by a sample of this size.
+const SIMULATED_MAX: u64 = 60_000;
+
+#[derive(Clone, Copy)]
+pub(super) struct Image {
+    class: u16,
+    /// A student is wrong if this is below minus its separation.
+    ease: f32,
+}
+
+#[derive(Clone)]
+pub(super) struct Setting {
+    pub(super) images: u64,
+    /// Of each class.
+    pub(super) shares: Vec<f64>,
+    /// That of a student after its first training, in standard deviations.
+    pub(super) separation: f32,
+    /// The class that students are sure is class 0.
+    pub(super) blind: Option<u16>,
+    pub(super) model: f64,
+    pub(super) limits: Limits,
+}
+
+pub(super) struct Folder {
+    setting: Setting,
+    setup: ModelSetup,
+    students: (Vec<Student>, Format),
+    random: Random,
+    /// In a random order.
+    open: Vec<Image>,
+    /// Further files without a row, which are not simulated.
+    more: u64,
+    listing: Digest,
+    pub(super) rounds: Vec<Round>,
+    pub(super) nexts: Vec<Next>,
+    /// For each class, its images and those that a student has changed.
+    counts: Vec<[f64; 2]>,
+}
+
+pub(super) fn setting(images: u64, shares: &[f64], separation: f32, lose: f64) -> Setting {
+    Setting {
+        images,
+        shares: shares.into(),
+        separation,
+        blind: None,
+        model: MODEL,
+        limits: Limits {
+            lose,
+            protect: Some(Vec::new()),
+            recall: None,
+        },
+    }
+}
+
+fn object(number: usize) -> ObjectRef {
+    ObjectRef {
+        key: number.to_string(),
+        bytes: number as u64,
+        digest: Digest::of_value(&number),
+    }
+}
+
+impl Folder {
+    pub(super) fn new(setting: &Setting, seed: u64) -> Folder {
+        let model = json!({
+            "digest": Digest::of(b"m"), "kind": "classifier", "outputs": [], "size": {"height": 224, "width": 224}, "channels": 3,
+            "resize": "stretch:bilinear", "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5,
+        });
+        let facts = json!({"model": model, "names": [], "width": setting.shares.len(), "assumed": [], "origin": Digest::of(b""), "seconds": setting.model});
+        let facts = serde_json::from_value(facts).unwrap();
+        let setup = folder::model_setup(&facts);
+        let mut folder = Folder {
+            students: folder::students(&facts, &setup, None, None).unwrap(),
+            setup,
+            setting: setting.clone(),
+            random: Random::new(seed, "folder"),
+            open: Vec::new(),
+            more: 0,
+            listing: Digest::of(b""),
+            rounds: Vec::new(),
+            nexts: Vec::new(),
+            counts: vec![[0.0; 2]; setting.shares.len()],
+        };
+        folder.add(setting.images);
+        folder
+    }
+
+    pub(super) fn add(&mut self, images: u64) {
+        self.listing = Digest::of_value(&(self.listing, images));
+        self.more += images;
+        self.refill();
+    }
+
+    fn refill(&mut self) {
+        while self.more > 0 && (self.open.len() as u64) < SIMULATED_MAX {
+            let mut left = self.random.symmetric(0.5) + 0.5;
+            let is_it = |share: &f64| {
+                left -= share;
+                left <= 0.0
+            };
+            let class = self.setting.shares.iter().position(is_it).unwrap_or(0) as u16;
+            self.counts[usize::from(class)][0] += 1.0;
+            self.open.push(Image {
+                class,
+                ease: self.random.normal() as f32,
+            });
+            self.more -= 1;
+        }
+    }
+
+    pub(super) fn job(&self) -> Job<'_> {
+        Job {
+            setup: &self.setup,
+            limits: &self.setting.limits,
+            students: &self.students.0,
+            format: self.students.1,
+            listing: self.listing,
+            open: self.open.len() as u64 + self.more,
+            rounds: &self.rounds,
+        }
+    }
+
+    /// A student's `bytes` count its trainings.
+    fn guess(&self, image: Image, student: &ObjectRef) -> Guess {
+        let score = self.setting.separation * (0.9 + 0.1 * student.bytes as f32) + image.ease;
+        let wrong = (image.class + 1) % self.setting.shares.len() as u16;
+        let class = if self.setting.blind == Some(image.class) {
+            0
+        } else if score < 0.0 {
+            wrong
+        } else {
+            image.class
+        };
+        Guess {
+            confidence: (score.abs() / 3.0).tanh(),
+            classes: vec![class],
+        }
+    }
+
+    pub(super) fn run(&mut self, validation: &mut Vec<Image>) -> &mut Folder {
+        while self.job().open > 0 {
+            assert!(self.rounds.len() < 40, "{:?}", self.nexts.last());
+            let next = self.job().next();
+            let findings = self.findings(&next, validation);
+            let limits = Some(self.setting.limits.digest());
+            self.rounds.push(Round {
+                stage: next.stage.clone(),
+                limits,
+                listing: self.listing,
+                findings,
+            });
+            self.nexts.push(next);
+        }
+        self
+    }
+
+    fn findings(&mut self, next: &Next, validation: &mut Vec<Image>) -> Findings {
+        let mut found = Findings::default();
+        if let Stage::Learn(courses) = &next.stage {
+            let student = object(courses[0].weights.as_ref().map_or(0, |file| file.bytes as usize) + 1);
+            let guesses = validation
+                .iter()
+                .map(|&image| self.guess(image, &student))
+                .collect();
+            found.students.push(Learned {
+                course: 0,
+                weights: student.clone(),
+                student,
+                net_seconds: NET,
+                guesses,
+            });
+            found.seconds = courses[0].seconds + START;
+            return found;
+        }
+        let before = self.job().open;
+        let order = self.random.permutation(self.open.len());
+        self.open = order.into_iter().map(|at| self.open[at as usize]).collect();
+        let images: Vec<Image> = self
+            .open
+            .drain(..self.open.len().min(next.images as usize))
+            .collect();
+        let mut asked = 0;
+        for &image in &images {
+            let guess = |gate: &Gate| self.guess(image, &gate.student);
+            match &next.stage {
+                Stage::TeachUnsure(_, gate) if gate.passes(&guess(gate)) => self.open.push(image),
+                Stage::Cascade(gate) if gate.passes(&guess(gate)) => {
+                    self.counts[usize::from(image.class)][1] +=
+                        f64::from(guess(gate).classes != [image.class])
+                }
+                stage => {
+                    asked += 1;
+                    found.classes.push(vec![image.class]);
+                    if let Stage::Prove(gate) = stage {
+                        found.guesses.push(guess(gate));
+                    }
+                }
+            }
+        }
+        let asked = asked * next.images / images.len() as u64;
+        found.answered = if matches!(next.stage, Stage::TeachUnsure(..)) {
+            asked
+        } else {
+            next.images
+        };
+        self.more = (before - found.answered).saturating_sub(self.open.len() as u64);
+        self.refill();
+        found.model = Spent {
+            images: asked,
+            seconds: asked as f64 * self.setting.model,
+        };
+        let each = match next.stage {
+            Stage::Teach { .. } => DECODING,
+            Stage::TeachUnsure(..) | Stage::Prove(_) | Stage::Cascade(_) => DECODING + NET,
+            Stage::Package | Stage::Model { .. } | Stage::Learn(_) => 0.0,
+        };
+        found.student = Spent {
+            images: next.images,
+            seconds: next.images as f64 * each,
+        };
+        found.seconds = found.model.seconds + found.student.seconds;
+        if matches!(next.stage, Stage::Teach { .. } | Stage::TeachUnsure(..)) {
+            let file = object(100 + self.rounds.len());
+            found.lessons.push(Lesson {
+                images: asked as u32,
+                pictures: file.clone(),
+                answers: file,
+                invariance: None,
+            });
+            if validation.is_empty() {
+                *validation = images;
+            }
+        }
+        found
+    }
+
+    pub(super) fn speedup(&self) -> f64 {
+        self.job().gain(0.0).unwrap().speedup
+    }
+
+    /// Whether the table breaks a limit that was proved.
+    pub(super) fn is_broken(&self) -> bool {
+        let loss = |classes: &[[f64; 2]]| {
+            classes.iter().map(|own| own[1]).sum::<f64>() / classes.iter().map(|own| own[0]).sum::<f64>()
+        };
+        let limits = &self.setting.limits;
+        let proofs = self.job().proofs();
+        let Some(check) = proofs.first().and_then(|proof| proof.classes.as_ref()) else {
+            return loss(&self.counts) > limits.lose;
+        };
+        let named = limits
+            .protect
+            .iter()
+            .flatten()
+            .map(|&class| loss(&self.counts[class.into()..=class.into()]));
+        // Class 0 is the commonest.
+        let mut recalls = [loss(&self.counts[1..])]
+            .into_iter()
+            .chain(named)
+            .zip(&check.proofs);
+        loss(&self.counts) > limits.lose || recalls.any(|(loss, proof)| loss > 1.0 - proof.recall)
+    }
+
+    pub(super) fn stages(&self) -> String {
+        let name = |round: &Round| {
+            format!("{:?}", round.stage)
+                .split(|c: char| !c.is_alphabetic())
+                .next()
+                .unwrap()
+                .to_string()
+        };
+        self.rounds.iter().map(name).collect::<Vec<_>>().join(" ")
+    }
+}
+
+pub(super) fn ended(setting: &Setting, seed: u64) -> Folder {
+    let mut folder = Folder::new(setting, seed);
+    folder.run(&mut Vec::new());
+    folder
+}
