@@ -1,7 +1,7 @@
 """Measures `imgcalc predict`. Every run is a whole command with a new table, so all set-up counts.
 
 It needs Linux, `imgcalc` in PATH, and the packages pandas and pyarrow; `rate` also needs daft, onnxruntime and pillow.
-What follows `--` says how the model is run.
+What follows `--` says how the model is run. For `rate`, that must be as in `predict_peers.py`, with classes that are named by their numbers.
 """
 
 import argparse

@@ -23,17 +23,20 @@ SIDE = 224
 BATCH = 100
 MEAN = np.float32([123.675, 116.28, 103.53])[:, None, None]
 SCALE = 1 / np.float32([58.395, 57.12, 57.375])[:, None, None]
+SESSIONS: dict[str, onnxruntime.InferenceSession] = {}
 
 
-@functools.cache
 def session(model: str) -> onnxruntime.InferenceSession:
-    options = onnxruntime.SessionOptions()
-    options.intra_op_num_threads = 1
-    return onnxruntime.InferenceSession(model, options, providers=["CPUExecutionProvider"])
+    """One in each process. Daft cannot send a function with `functools.cache` to its processes."""
+    if model not in SESSIONS:
+        options = onnxruntime.SessionOptions()
+        options.intra_op_num_threads = 1
+        SESSIONS[model] = onnxruntime.InferenceSession(model, options, providers=["CPUExecutionProvider"])
+    return SESSIONS[model]
 
 
 def classify(model: str, drafts: bool, file: str) -> int:
-    """One image at a time, which is the fastest on one thread."""
+    """One image at a time, which on one thread is as fast as a small batch, and faster than a large one."""
     with Image.open(file) as image:
         if drafts:
             image.draft("RGB", (SIDE, SIDE))
