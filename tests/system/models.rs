@@ -42,7 +42,7 @@ fn python(sandbox: &Sandbox, arguments: &[&str]) {
             .env("HF_HUB_OFFLINE", "1")
             .env("IMGCALC", imgcalc.get_program()),
     )
-    .finish(5 * PATIENCE)
+    .finish(4 * PATIENCE)
     .ok();
 }
 

@@ -1,4 +1,4 @@
-//! Gives each image of a source one row in a table. It is a [pass](crate::pass), whose notes hold the rows.
+//! Gives each image of a source one row in a table. It is a [pass], whose notes hold the rows.
 //!
 //! ```text
 //! source ─▶ files without a valid row ─▶ a round: a list for each unit ─▶ workers ─▶ notes ─▶ table
