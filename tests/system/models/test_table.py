@@ -65,6 +65,10 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
     with pytest.raises(imgcalc.PredictError, match="other preprocessing"):
         imgcalc.predict("photos", model="model.onnx", out="t.csv", **options | {"filter": "bicubic"})
     assert "COCO" in run(f"predict photos {MODEL} --out t.json", fails=True).stderr and not Path(".t.json.imgcalc").exists()
+    Path("own/.imgcalc").mkdir(parents=True)
+    Path("own/.imgcalc/mine").write_text("hello")
+    run("predict photos --model absent.onnx --out own", fails=True)
+    assert Path("own/.imgcalc/mine").exists()
     assert "need at least" in ask(f"predict photos/red/2.jpg {MODEL} --out one.jsonl --faster")["faster"]["no_students"]
     assert [(row["file"], row["class"]) for row in lines("one.jsonl")] == [("2.jpg", good["red/2.jpg"])]
 

@@ -154,11 +154,7 @@ impl Place {
     pub fn open(&self) -> anyhow::Result<Base> {
         let folder = Base::open(&self.folder.to_string())?;
         let state = self.state().to_string();
-        let is_new = match self.state() {
-            Location::Local(path) => !path.exists(),
-            Location::Store { .. } | Location::Memory => false,
-        };
-        let base = (!is_new).then(|| Base::open(&state)).transpose()?;
+        let base = (!self.is_new()).then(|| Base::open(&state)).transpose()?;
         let written = base.as_ref().map(written).transpose()?.unwrap_or_default();
         match self.kind {
             Kind::Parts if written.is_empty() => {
@@ -184,7 +180,12 @@ impl Place {
         Ok(base)
     }
 
-    /// Deletes the hidden folder on this machine if no run has claimed it.
+    /// Whether its hidden folder is on this machine, and does not exist yet.
+    pub fn is_new(&self) -> bool {
+        matches!(self.state(), Location::Local(path) if !path.exists())
+    }
+
+    /// Deletes the hidden folder unless a run has claimed it. Only for a place that [was new](Place::is_new).
     pub fn tidy(base: &Base) {
         let state = super::state(base.clone());
         if let Some(folder) = base

@@ -81,6 +81,7 @@ pub(crate) async fn run(
     }
     let (source, columns) = block_in_place(|| arguments.source())?;
     let images = block_in_place(|| Images::list(&source, &place, &Display::new()))?;
+    let is_new = place.is_new();
     let base = block_in_place(|| place.open())?;
     let answerer = || {
         let answerer = nets::Answerer::open(&arguments, &base, images.count(), columns.as_ref())?;
@@ -90,7 +91,11 @@ pub(crate) async fn run(
         );
         Ok(answerer)
     };
-    let mut answerer = block_in_place(|| answerer().inspect_err(|_| Place::tidy(&base)))?;
+    let answerer = block_in_place(answerer);
+    if answerer.is_err() && is_new {
+        block_in_place(|| Place::tidy(&base));
+    }
+    let mut answerer = answerer?;
     let columns = columns.filter(|own| answerer.takes(own));
     let mut places = vec![source, base.url().into()];
     places.extend(columns.iter().map(|own| own.url().into()));
