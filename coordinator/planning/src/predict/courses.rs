@@ -7,9 +7,9 @@ use imgcalc_shared::task::{Backbone, Input, Lesson, Lessons, Start, TaskId, Trai
 
 use super::proof::Trials;
 use super::{Job, Next};
-use crate::confirm::faster::{Student, recipe};
+use crate::confirm::faster::Student;
+use crate::confirm::faster::recipe::{self, BATCH};
 
-const BATCH: u32 = 32;
 /// More epochs teach a small net, and a pretrained one, nothing more.
 const SMALL_EPOCHS: u32 = 80;
 const PRETRAINED_EPOCHS: u32 = 8;

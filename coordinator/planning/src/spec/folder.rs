@@ -12,10 +12,9 @@ use super::resolve::model::setup;
 use super::{Spec, Surroundings, testing};
 use crate::build::Build;
 use crate::confirm::faster::Student;
+use crate::confirm::faster::recipe::FACTOR;
 use crate::confirm::model::{DEAD_ZONE, ModelSetup};
 
-/// The factor of the lessons, as in a search.
-const FACTOR: u16 = 8;
 /// A model that takes fewer seconds for an image gets a smaller student, and no pretrained one.
 pub const LIGHT_SECONDS: f64 = 0.015;
 /// A pretrained student gets larger pictures while it takes at most this share of the model's time.

@@ -8,6 +8,9 @@ use imgcalc_shared::training::{Augment, Hyper, Optimizer, Representation};
 use super::Student;
 use crate::confirm::model::ModelSetup;
 
+/// The factor of the lessons. At the lowest frequencies, a student hardly notices another.
+pub(crate) const FACTOR: u16 = 8;
+pub(crate) const BATCH: u32 = 32;
 /// Images are flipped or turned only if the model keeps this share of its answers then.
 const INVARIANCE_MIN: f64 = 0.88;
 /// This share of a pretrained net's weights, the first ones, stay as they are. They see the largest pictures, so they would take a

@@ -10,7 +10,7 @@ use crate::predict::*;
 use crate::spec::folder;
 
 /// Recorded on one core for docs/benchmarks/predict.md: the seconds of a ResNet-50, of a student's decoding and of its net for an
-/// image; of the command for each file of the source, and for each that it draws from; and of a round's start on a worker.
+/// image; and of the command for each file of the source. Those for each file that it draws from, and for a round's start, are estimates.
 const MODEL: f64 = 0.118;
 const DECODING: f64 = 0.000_7;
 const NET: f64 = 0.003_6;

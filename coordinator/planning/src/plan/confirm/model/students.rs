@@ -12,13 +12,11 @@ use imgcalc_shared::training::{Net, Precision};
 
 use super::super::{Pending, all, both};
 use super::runs::Runner;
+pub(super) use crate::confirm::faster::recipe::{BATCH, FACTOR};
 use crate::confirm::faster::{Faster, Student, TriedStudent, recipe};
 use crate::confirm::model::{DEAD_ZONE, ModelSetup};
 
-/// The factor of the lessons. At the lowest frequencies, a student hardly notices another.
-pub(super) const FACTOR: u16 = 8;
 pub(super) const LESSON_IMAGES: u32 = 256;
-pub(super) const BATCH: u32 = 32;
 
 /// A student after its last leg.
 #[derive(Clone)]
