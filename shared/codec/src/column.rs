@@ -26,7 +26,7 @@ pub use coded::CodedImages;
 pub use decode::{ChunkFacts, Decoding, SparseDecoding};
 pub use footer::Footer;
 pub use key::{folder, key, key_of, parse_key};
-pub use write::{write, write_coefficients};
+pub use write::{write, write_coefficients, write_runs};
 
 /// Maximum number of images in an object.
 pub const IMAGES_MAX: u32 = 65_536;

@@ -35,15 +35,25 @@ const COMPARED: usize = 32;
 /// Creates the object for these images. Each image is given as its values in storage order, for the header's
 /// keep or a larger one, already divided by the header's factor.
 pub fn write(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_object(header, images, Quantisation::NONE)
+    write_object(header, images, Quantisation::NONE, true)
+}
+
+/// Like [`write()`], but never codes with contexts. The object is larger, and is read in a fraction of the time.
+pub fn write_runs(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
+    write_object(header, images, Quantisation::NONE, false)
 }
 
 /// Like [`write()`], but takes undivided coefficients and divides them by the header's factor.
 pub fn write_coefficients(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_object(header, images, header.quant)
+    write_object(header, images, header.quant, true)
 }
 
-fn write_object(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Result<Vec<u8>, ColumnError> {
+fn write_object(
+    header: &Header,
+    images: &[Vec<i16>],
+    quant: Quantisation,
+    tries_contexts: bool,
+) -> Result<Vec<u8>, ColumnError> {
     let layout = header.checked_layout()?;
     if images.len() != header.images as usize {
         return Err(ColumnError::Given {
@@ -64,7 +74,11 @@ fn write_object(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Re
         multipliers.remove(0, &mut values).map(|()| values)
     };
     let as_runs = |images: &[Vec<i16>]| runs(layout, header.keep, images, &quantiser, &multipliers);
-    let mut with_contexts = coded::write(header, layout, stored)?;
+    let mut with_contexts = if tries_contexts {
+        coded::write(header, layout, stored)?
+    } else {
+        None
+    };
     if let Some((chunks, bits)) = &with_contexts {
         // Runs win on repeated patterns, as in drawings, and on images with hardly any values.
         let compared = &images[..images.len().min(COMPARED)];

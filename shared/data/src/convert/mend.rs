@@ -47,7 +47,7 @@ impl Conversion {
         for (part, group, names) in lost {
             let images = Vec::from_iter(names.iter().filter_map(|name| made.remove(name)));
             if identity(&images) == part.images[group as usize].digest {
-                write_group(out, codebook, part, group, &images)?;
+                write_group(self, codebook, part, group, &images)?;
             } else {
                 hopeless.push(key_of(part, codebook.format(), &part.row_group_images(group)));
             }

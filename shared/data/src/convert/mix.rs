@@ -3,7 +3,6 @@
 use super::Conversion;
 use super::pieces::{RANGES, Sample};
 use super::state::{Piece, Round, Tally};
-use crate::Base;
 use crate::dataset::commit::{Change, Wrote, until_committed};
 use crate::dataset::objects::store_instances;
 use crate::dataset::{self, CONTENT, Snapshot, pixels};
@@ -72,7 +71,7 @@ pub(super) fn identity(images: &[Image]) -> Digest {
 
 /// Returns the length of its columns.
 pub(super) fn write_group(
-    out: &Base,
+    conversion: &Conversion,
     codebook: &Codebook,
     manifest: &Manifest,
     group: u32,
@@ -82,8 +81,18 @@ pub(super) fn write_group(
     let range = manifest.row_group_images(group);
     let values = |image: &Image| Ok(codebook.read(&image.file.part(0..image.file.bytes)?)?);
     let values: anyhow::Result<Vec<_>> = images.iter().map(values).collect();
-    let object = column::write(&Header::of(manifest, format, &range), &values?)?;
-    Ok(out.put(&column::key_of(manifest, format, &range), object)?.bytes)
+    // Decoding contexts would take half as long as a student itself.
+    let write = if conversion.request.recipe.is_for_students {
+        column::write_runs
+    } else {
+        column::write
+    };
+    let object = write(&Header::of(manifest, format, &range), &values?)?;
+    Ok(conversion
+        .state
+        .out
+        .put(&column::key_of(manifest, format, &range), object)?
+        .bytes)
 }
 
 pub(super) fn no_such_class(class: &str) -> String {
@@ -143,7 +152,9 @@ impl<'a> Mixer<'a> {
             {
                 tally.bytes += groups
                     .par_iter()
-                    .map(|&(group, images)| write_group(&state.out, self.codebook, manifest, group, images))
+                    .map(|&(group, images)| {
+                        write_group(self.conversion, self.codebook, manifest, group, images)
+                    })
                     .sum::<anyhow::Result<u64>>()?;
             }
         }

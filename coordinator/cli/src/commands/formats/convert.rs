@@ -296,6 +296,7 @@ impl Args {
                 !self.verify,
                 "these columns are for students, and do not replace the source; there is nothing to verify"
             );
+            recipe.is_for_students = true;
             recipe.is_scaled = of_students(view)?.1;
             options.labels.none |= self.source.as_typed().len() == 1;
         }
