@@ -84,6 +84,9 @@ def assert_columns_give_the_table_of_the_files():
     assert all(sure.get(Path(one["file"]), one["class"]) == one["class"] for one in by_host if Path(one["file"]) != changed)
     assert "not the columns" in run(f"predict photos --columns columns {MODEL} --out plain.csv").stderr
     assert "not the columns" not in run(f"predict photos --columns columns {MODEL} --faster --out other.csv").stderr
+    for file in Path("photos").rglob("*.*"):
+        file.touch()
+    assert "240 images were read from their files" in run("predict columns --model photos-model.onnx --out copied.csv").stderr
 
 
 def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have():

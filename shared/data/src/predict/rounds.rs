@@ -81,6 +81,12 @@ impl Table {
                 items,
                 group: Some(group),
             }));
+            if 2 * open.len() > self.images.items.len() {
+                self.warnings.push(format!(
+                    "{} images were read from their files, because the columns have none of that name, length and time; `imgcalc convert` brings them up to date",
+                    open.len()
+                ));
+            }
         }
         let each = stage.unit_files(open.len(), seconds);
         lists.extend(open.chunks(each).map(|items| List {
