@@ -60,6 +60,19 @@ fn killed_workers_and_a_killed_leader_leave_the_table_of_an_undisturbed_run() {
         "{summary}"
     );
 
+    let one = [
+        "predict",
+        &format!("{source}/7.jpg"),
+        "--model=quick.onnx",
+        "--out=one.csv",
+    ];
+    programs::run(sandbox.command(&one).envs(server.env())).ok();
+    let table = std::fs::read_to_string(sandbox.path("one.csv")).unwrap();
+    assert!(
+        table.lines().count() == 2 && table.contains("\n7.jpg,") && table.ends_with(",\n"),
+        "{table}"
+    );
+
     let mut group = Group::new(&sandbox, 3, &["--lease-seconds", "2"]);
     group.set_env(server.env());
     group.start();

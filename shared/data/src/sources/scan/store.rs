@@ -1,11 +1,13 @@
-//! Lists a prefix or a single container in an object store.
+//! Lists a prefix or a single file in an object store.
 
 use super::{Entry, Scan, is_clutter};
 use crate::Base;
 use crate::dataset::CONTENT;
+use crate::files::image_file;
 use crate::sources::blob::{Blob, Place, Store};
 use crate::sources::names::ends_in;
 use anyhow::ensure;
+
 use imgcalc_shared::digest::Digest;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,8 +18,16 @@ use std::sync::Arc;
 pub(crate) struct NoObjects;
 
 pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
-    let halves = url.rsplit_once('/');
-    let file = halves.filter(|(folder, file)| !folder.ends_with('/') && ends_in(file, &super::CONTAINERS));
+    let is_file = |(folder, file): &(&str, &str)| {
+        let is_image = || {
+            let name = percent_encoding::percent_decode_str(file).decode_utf8_lossy();
+            ends_in(file, &image_file::EXTENSIONS)
+                && Base::open_existing(folder)
+                    .is_ok_and(|base| base.head(&name).is_ok_and(|bytes| bytes > Some(0)))
+        };
+        !folder.ends_with('/') && (ends_in(file, &super::CONTAINERS) || is_image())
+    };
+    let file = url.rsplit_once('/').filter(is_file);
     let base = Base::open_existing(file.map_or(url, |(folder, _)| folder))?;
     let name = percent_encoding::percent_decode_str(file.map_or("", |(_, file)| file)).decode_utf8_lossy();
     let objects = match file.map(|_| base.version(&name)).transpose()?.flatten() {
