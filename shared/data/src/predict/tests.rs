@@ -239,6 +239,32 @@ fn members_of_archives_get_rows_and_names_stay_text() {
 }
 
 #[test]
+fn each_of_two_members_of_a_zip_file_with_one_name_gets_a_row() {
+    let mut zip = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
+    for (name, answer) in [("x1.jpg", b"one"), ("x2.jpg", b"two")] {
+        zip.start_file(name, zip::write::SimpleFileOptions::default())
+            .unwrap();
+        std::io::Write::write_all(&mut zip, answer).unwrap();
+    }
+    // The library writes no such file.
+    let mut bytes = zip.finish().unwrap().into_inner();
+    for at in 0..bytes.len() {
+        if bytes[at..].starts_with(b"x2.jpg") {
+            bytes[at + 1] = b'1';
+        }
+    }
+    let bench = Bench::new(&[("a.jpg", "six")]);
+    bench.put("s.zip", &bytes);
+    let table = bench.run("t.csv").unwrap().1;
+    let expected = [
+        "a.jpg,six,,model,",
+        "s.zip/x1.jpg,two,,model,",
+        "s.zip/x1.jpg,,,,a later member of its archive has the same name",
+    ];
+    assert_eq!(table.lines().skip(1).collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn a_cut_archive_a_backslash_and_a_deleted_file_do_not_pass_unnoticed() {
     let bench = Bench::new(&[("a\\b.jpg", "one"), ("a/b.jpg", "two")]);
     bench.put(

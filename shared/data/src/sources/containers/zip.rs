@@ -3,6 +3,8 @@
 use super::{Member, Opener, Room};
 use crate::sources::blob::{Blob, Place};
 use anyhow::{Context, bail, ensure};
+use std::collections::HashSet;
+use std::io::{Read, Seek, SeekFrom};
 use std::sync::Arc;
 use zip::{CompressionMethod, ZipArchive};
 
@@ -56,5 +58,35 @@ pub(super) fn members(
             (!entry.is_symlink()).then_some(Blob { place, bytes }).ok_or(link),
         ));
     }
+    let listed =
+        (0..zip.len()).filter_map(|number| Some(zip.by_index_data(number).ok()?.central_header_start()));
+    for name in unlisted(archive, zip.central_directory_start(), &listed.collect()) {
+        room.list(1, name.len())?;
+        members.push((name, Err("a later member of its archive has the same name")));
+    }
     Ok(members)
+}
+
+/// The files of the central directory whose records are not at these offsets. Of several with one name, the library keeps the last.
+fn unlisted(archive: &Arc<Blob>, mut offset: u64, listed: &HashSet<u64>) -> impl Iterator<Item = Vec<u8>> {
+    let mut reader = archive.reader().in_blocks(256 << 10);
+    // See 4.3.12 of PKWARE's APPNOTE.TXT.
+    let records = std::iter::from_fn(move || {
+        let mut head = [0; 46];
+        reader.seek(SeekFrom::Start(offset)).ok()?;
+        reader
+            .read_exact(&mut head)
+            .ok()
+            .filter(|()| head.starts_with(b"PK\x01\x02"))?;
+        let [name_bytes, extra_bytes, comment_bytes] =
+            [28, 30, 32].map(|at| u64::from(u16::from_le_bytes([head[at], head[at + 1]])));
+        let mut name = vec![0; name_bytes as usize];
+        reader.read_exact(&mut name).ok()?;
+        let start = offset;
+        offset += head.len() as u64 + name_bytes + extra_bytes + comment_bytes;
+        Some((start, name))
+    });
+    records
+        .filter(|(start, name)| !listed.contains(start) && !name.ends_with(b"/"))
+        .map(|(_, name)| name)
 }
