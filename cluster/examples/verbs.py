@@ -3,17 +3,31 @@
     SETTING start NAME ARGUMENT…
     SETTING list
     SETTING stop NAME
+
+The scaler reads every line on stdout as a worker. So importing this module sends all other output to stderr, including that of
+child processes. Import it before any library that may print.
 """
+
+from __future__ import annotations
 
 import os
 import shlex
 import sys
+from collections.abc import Callable, Iterable
 
 # With `--pools`, the folder on this machine that holds the worker's credentials. The last argument names it too.
 CREDENTIALS = os.environ.get("IMGCALC_SEND_CREDENTIALS")
 
+STDOUT = os.dup(1)
+os.dup2(2, 1)
 
-def run(start, workers, stop, copy=None):
+
+def run(
+    start: Callable[[str, str, str], None],
+    workers: Callable[[], Iterable[tuple[str, str, str]]],
+    stop: Callable[[str], None],
+    copy: str | None = None,
+) -> None:
     """Runs the verb given on the command line.
 
     `start` gets the setting, the name of a worker and its shell command. `workers` yields the name and the state of each
@@ -25,8 +39,9 @@ def run(start, workers, stop, copy=None):
     elif verb == "start":
         start(setting, rest[0], f"imgcalc-worker {shlex.join(rest[1:])}")
     elif verb == "list":
-        for worker in workers():
-            print(*worker)
+        with open(STDOUT, "w", encoding="utf-8", errors="replace") as stdout:
+            for name, state, reason in workers():
+                print(name, state, *reason.split(), file=stdout)
     elif verb == "stop":
         stop(rest[0])
     else:
