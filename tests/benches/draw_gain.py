@@ -21,7 +21,7 @@ def bars(plot, page: str, column: str, unit: str, labels: dict[str, str]) -> Non
 
 pyplot.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "", "axes.titleweight": "bold", "axes.titlelocation": "left"})
 figure, (time, size) = pyplot.subplots(ncols=2, figsize=(9, 1.7), layout="constrained")
-steps = {"the model, Pillow": "the model", "with students,": "with small nets", "with students on": "and converted files"}
+steps = {"the model, Pillow": "the model", "the same students": "students, Pillow's draft", "with students, predictor": "students, our decoding"}
 bars(time, "faster", "CPU, µs", "µs", steps)
 bars(size, "models", "bytes", "bytes", {"your files": "its JPEG files", "avif": "AVIF", "the format": "a learned format"})
 time.set_title("Faster: CPU time per image")

@@ -44,9 +44,9 @@ fn the_readme_has_the_figures_of_the_results() {
 }
 
 #[test]
-fn the_readme_shows_the_start_of_a_recorded_answer() {
-    let readme = read_to_string(root().join("README.md")).unwrap();
-    let shown = readme
+fn the_guide_shows_the_start_of_a_recorded_answer() {
+    let guide = read_to_string(root().join("docs/guide/faster.md")).unwrap();
+    let shown = guide
         .split("```")
         .find_map(|block| block.strip_prefix("text\n"))
         .unwrap();
