@@ -165,6 +165,8 @@ fn run(verb: &str, arguments: &[impl AsRef<OsStr>], inputs: &[(&str, &[u8])]) ->
         .arg(path("run.py"))
         .arg(verb)
         .args(arguments)
+        // PyTorch would name this folder after the user, who has no name in a container.
+        .env("TORCHINDUCTOR_CACHE_DIR", path("inductor"))
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .spawn()
