@@ -126,6 +126,8 @@ fn the_doctor_compares_every_gpu_with_the_cpu_and_names_the_broken_one() {
         "2 GPUs together",
         "base",
         "host on cpu",
+        "predict on cpu",
+        "cascade on cpu",
     ] {
         has(&printed, "ok", name);
     }

@@ -1,14 +1,15 @@
 //! `imgcalc doctor`: checks this machine, and prints one line for each finding.
 
+mod answers;
+
 use crate::show::output::Exit;
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_data::local_files::ignore_closed_pipe;
 use imgcalc_data::{Base, dataset};
-use imgcalc_program::printable;
+use imgcalc_program::{note, printable};
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
@@ -98,7 +99,9 @@ pub(crate) async fn run(arguments: Args, target: anyhow::Result<Target>) -> anyh
         }
         target => report.add("coordinators", limited(LIMIT, coordinators(target)).await),
     }
-    host(&mut report, has_gpu).await;
+    let devices = host(&mut report, has_gpu).await;
+    answers::check(&mut report, &devices).await;
+    note!("To report a bug, attach these lines. They name machines and buckets, but no secrets.");
     ensure!(!report.has_failed, Exit(1));
     Ok(())
 }
@@ -113,7 +116,7 @@ async fn devices(report: &mut Report, device: &str) -> bool {
         }
     };
     let findings = limited(WORKER_LIMIT, async {
-        let printed = output(&program, &["doctor", "--device", device]).await?;
+        let printed = output(Command::new(&program).args(["doctor", "--device", device])).await?;
         Ok(serde_json::from_slice::<Vec<(String, Result<String, String>)>>(
             &printed,
         )?)
@@ -157,15 +160,25 @@ async fn coordinators(target: anyhow::Result<Target>) -> anyhow::Result<String> 
     ))
 }
 
-/// Workers run models with the host's code and library. A machine that only trains needs neither.
-async fn host(report: &mut Report, has_gpu: bool) {
+/// Workers run models with the host's code and library. A machine that only trains needs neither. Returns the devices that work.
+async fn host(report: &mut Report, has_gpu: bool) -> Vec<&'static str> {
+    let mut devices = Vec::new();
     let Some(program) = imgcalc_cluster::find_beside("imgcalc-host") else {
-        return report.skip("host", "imgcalc-host is not installed");
+        report.skip("host", "imgcalc-host is not installed");
+        return devices;
     };
     for device in ["cpu"].into_iter().chain(has_gpu.then_some("cuda")) {
         let name = format!("host on {device}");
-        match limited(LIMIT, output(&program, &["--check", "--device", device])).await {
-            Ok(_) => report.add(&name, Ok("ONNX Runtime runs a net".into())),
+        match limited(
+            LIMIT,
+            output(Command::new(&program).args(["--check", "--device", device])),
+        )
+        .await
+        {
+            Ok(_) => {
+                devices.push(device);
+                report.add(&name, Ok("ONNX Runtime runs a net".into()));
+            }
             Err(error) => report.line(
                 "warning",
                 &name,
@@ -173,6 +186,7 @@ async fn host(report: &mut Report, has_gpu: bool) {
             ),
         }
     }
+    devices
 }
 
 async fn limited<T>(limit: Duration, check: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
@@ -181,15 +195,10 @@ async fn limited<T>(limit: Duration, check: impl Future<Output = anyhow::Result<
 }
 
 /// The stdout of a program. If it fails, the error is its last message.
-async fn output(program: &Path, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
-    let mut command = Command::new(program);
-    let output = command
-        .args(arguments)
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output()
-        .await;
-    let output = output.with_context(|| format!("cannot start {}", program.display()))?;
+async fn output(command: &mut Command) -> anyhow::Result<Vec<u8>> {
+    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
+    let output =
+        output.with_context(|| format!("cannot start {}", command.as_std().get_program().display()))?;
     let said = String::from_utf8_lossy(&output.stderr);
     let said = said.rfind("error: ").map_or(&*said, |at| &said[at..]);
     ensure!(output.status.success(), "{} ({})", said.trim(), output.status);
