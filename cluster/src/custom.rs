@@ -12,22 +12,32 @@
 //! If `start` gets the variable `IMGCALC_SEND_CREDENTIALS`, that names a folder on this machine, and the last argument is
 //! `--credentials=` with that folder. Unless the worker shares this disk, the program must copy the folder and change the argument.
 //!
+//! `list` must print nothing else on stdout. `stop` is not called for a worker that has ended, so the program frees its machine.
 //! A non-zero exit status means failure, with the reason on stderr. A call that takes longer than 2 minutes fails.
 
 use crate::command::{quoted, run};
 use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
 use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// A list may be repeated for so many times as long as it took. A slow one probably asks a cloud about every machine.
+const REUSE: u32 = 10;
 
 /// Runs workers through a user-supplied program. They keep running when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Custom {
     /// The program and its first arguments.
     program: Vec<String>,
+    /// The latest list, with when it began and ended.
+    latest: Option<([Instant; 2], Vec<Listed>)>,
 }
 
 impl Custom {
     pub(crate) fn new(program: Vec<String>) -> Custom {
-        Custom { program }
+        Custom {
+            program,
+            latest: None,
+        }
     }
 
     fn call(&self, arguments: &[String]) -> Result<String, ClusterError> {
@@ -88,6 +98,21 @@ impl Provider for Custom {
         let listed = self.call(&["list".into()])?;
         let lines = listed.lines().filter(|line| !line.trim().is_empty());
         lines.map(|line| self.listed(line)).collect()
+    }
+
+    fn list_within(&mut self, age: Duration) -> Result<Vec<Listed>, ClusterError> {
+        let is_fresh = |([began, ended], _): &([Instant; 2], Vec<Listed>)| {
+            ended.elapsed() < age.min(REUSE * (*ended - *began))
+        };
+        let latest = match self.latest.take().filter(is_fresh) {
+            Some(latest) => latest,
+            None => {
+                let began = Instant::now();
+                let listed = self.list()?;
+                ([began, Instant::now()], listed)
+            }
+        };
+        Ok(self.latest.insert(latest).1.clone())
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {

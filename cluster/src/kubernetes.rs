@@ -1,9 +1,11 @@
 //! Workers as Kubernetes Jobs, through `kubectl`, which knows how to log in to every cluster.
 //!
-//! The user decides what a pod looks like: a `PodTemplate` in the cluster defines it, and the worker's arguments are added
-//! to its first container. A Job is named after its worker, so no state has to be stored.
+//! A [`PodSpec`] gives a `PodTemplate`, and the worker's arguments are added to its first container. A Job is named after its worker, so no state has to be stored.
 
+mod pod;
 mod secret;
+
+pub use pod::PodSpec;
 
 use crate::command::run;
 use crate::provider::KEPT;
@@ -20,27 +22,42 @@ const NODE: &str = "IMGCALC_NODE";
 /// Runs workers as pods. They keep running when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Kubernetes {
-    template: String,
-    namespace: Option<String>,
+    pod: PodSpec,
 }
 
 impl Kubernetes {
-    pub(crate) fn new(template: String, namespace: Option<String>) -> Kubernetes {
-        Kubernetes { template, namespace }
+    pub(crate) fn new(pod: PodSpec) -> Kubernetes {
+        Kubernetes { pod }
     }
 
     fn kubectl(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
         // Do not add options such as `--request-timeout`: they make kubectl ignore the service account of its pod.
         command.args(arguments);
-        command.args(self.namespace.iter().map(|name| format!("--namespace={name}")));
+        command.args(
+            self.pod
+                .namespace
+                .iter()
+                .map(|name| format!("--namespace={name}")),
+        );
         command
     }
 
     /// The Job for a worker. The template is read each time, so that changes apply to the next worker.
     fn job(&self, worker: &Worker) -> Result<Value, ClusterError> {
-        let mut get = self.kubectl(&["get", "podtemplate", &self.template, "--output=json"]);
-        job(worker, read(&run(&mut get, "")?)?)
+        let ask = |arguments: &[&str]| read(&run(self.kubectl(arguments).arg("--output=json"), "")?);
+        let template = match (&self.pod.template, &self.pod.file) {
+            (Some(name), _) => ask(&["get", "podtemplate", name])?,
+            // This only turns YAML into JSON, and needs no rights.
+            (None, Some(file)) => ask(&[
+                "create",
+                "--dry-run=client",
+                "--validate=false",
+                &format!("--filename={}", file.display()),
+            ])?,
+            (None, None) => self.pod.usual(),
+        };
+        job(worker, template)
     }
 }
 
@@ -78,6 +95,10 @@ impl Provider for Kubernetes {
         self.stop(name)
     }
 
+    fn forget(&mut self, name: &str) -> Result<(), ClusterError> {
+        self.stop(name)
+    }
+
     fn preview(&self, worker: &Worker) -> Result<String, ClusterError> {
         let job = self.job(worker)?.to_string();
         let create = ["create", "--dry-run=server", "--output=yaml", "--filename=-"];
@@ -106,8 +127,8 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
     let pod_has_cpus = names_cpus(&pod["spec"]);
     let Some(container) = pod["spec"]["containers"].get_mut(0) else {
         return Err(ClusterError::Command {
-            command: "kubectl get podtemplate".into(),
-            reason: "the template has no container".into(),
+            command: "kubectl".into(),
+            reason: "the pool's template must be one object of the kind PodTemplate, with a container".into(),
         });
     };
     let mut worker = worker.clone();
@@ -226,7 +247,7 @@ mod tests {
 
     #[test]
     fn kubectl_gets_no_option_that_hides_the_service_account() {
-        let kubernetes = Kubernetes::new("gpu".into(), Some("vision".into()));
+        let kubernetes = Kubernetes::new(toml::from_str("template = 'gpu'\nnamespace = 'vision'").unwrap());
         let command = kubernetes.kubectl(&["get", "jobs"]);
         let arguments: Vec<_> = command.get_args().collect();
         assert_eq!(arguments, ["get", "jobs", "--namespace=vision"]);

@@ -18,6 +18,7 @@ mod slurm;
 
 pub use command::quoted;
 pub use error::ClusterError;
+pub use kubernetes::PodSpec;
 pub use place::Place;
 pub use pool::{Pool, Report};
 pub use program::{PROGRAM_VARIABLE, find_beside, find_program, hardware_class};

@@ -1,7 +1,7 @@
 //! The places where workers can run, and their providers.
 
 use crate::custom::Custom;
-use crate::kubernetes::Kubernetes;
+use crate::kubernetes::{Kubernetes, PodSpec};
 use crate::local::Local;
 use crate::slurm::Slurm;
 use crate::{ClusterError, Provider};
@@ -23,12 +23,7 @@ pub enum Place {
         arguments: Vec<String>,
     },
     /// Nodes of a Kubernetes cluster. Workers are Jobs, which outlive this program.
-    Kubernetes {
-        /// Name of the `PodTemplate` from which their pods are created.
-        template: String,
-        /// `None` means `kubectl`'s current namespace.
-        namespace: Option<String>,
-    },
+    Kubernetes(PodSpec),
     /// Wherever the user's program starts workers. They outlive this program.
     Custom {
         /// The program and its first arguments.
@@ -42,7 +37,7 @@ impl Place {
         match self {
             Place::Local { .. } => "local",
             Place::Slurm { .. } => "slurm",
-            Place::Kubernetes { .. } => "kubernetes",
+            Place::Kubernetes(_) => "kubernetes",
             Place::Custom { .. } => "command",
         }
     }
@@ -58,7 +53,7 @@ impl Place {
             Place::Local { .. } => {
                 crate::program::class_of(&crate::find_program()?, threads, devices, env).map(Some)
             }
-            Place::Slurm { .. } | Place::Kubernetes { .. } | Place::Custom { .. } => Ok(None),
+            Place::Slurm { .. } | Place::Kubernetes(_) | Place::Custom { .. } => Ok(None),
         }
     }
 
@@ -70,7 +65,7 @@ impl Place {
                 let (program, variables) = (crate::find_program()?, std::env::vars_os().collect());
                 Ok(Box::new(Slurm::new(program, logs, arguments, variables)))
             }
-            Place::Kubernetes { template, namespace } => Ok(Box::new(Kubernetes::new(template, namespace))),
+            Place::Kubernetes(pod) => Ok(Box::new(Kubernetes::new(pod))),
             Place::Custom { program } => Ok(Box::new(Custom::new(program))),
         }
     }

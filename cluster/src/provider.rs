@@ -102,6 +102,11 @@ pub trait Provider: Send {
     /// Cancels a worker that was listed as queued.
     fn withdraw(&mut self, name: &str) -> Result<(), ClusterError>;
 
+    /// Deletes what the cluster keeps of a worker that has ended.
+    fn forget(&mut self, _name: &str) -> Result<(), ClusterError> {
+        Ok(())
+    }
+
     /// Shows what starting this worker would do, and how the cluster would respond. Starts nothing.
     fn preview(&self, worker: &Worker) -> Result<String, ClusterError>;
 }

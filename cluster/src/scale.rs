@@ -24,13 +24,12 @@ use std::time::Duration;
 /// Maximum number of jobs, pods or instances per pool that are waiting for a machine at the same time.
 pub const QUEUED_MAX: usize = 16;
 /// How long a surplus must last before a worker is withdrawn and loses its place in the queue: a tenth of the time for
-/// which workers have been queued, within these bounds. The upper one is more than twice [`READY_AFTER`], the longest
-/// that a busy worker can be treated as about to be free.
+/// which workers have been queued, within these bounds. The upper one is more than twice [`READY_AFTER`].
 const SURPLUS_MIN: Duration = Duration::from_secs(15);
 const SURPLUS_MAX: Duration = Duration::from_secs(150);
 /// Short tasks share a worker until they add up to this much work.
 const WORK_PER_WORKER: Duration = Duration::from_secs(120);
-/// Time until a new worker can take a task: one estimate for all providers.
+/// Time until a new worker can take a task, as long as its pool has not measured that.
 pub const READY_AFTER: Duration = Duration::from_secs(60);
 /// A worker needs at least this long for a task.
 const TASK_MIN: Duration = Duration::from_secs(1);
@@ -81,15 +80,16 @@ pub struct Decision {
 /// Number of workers needed for the waiting tasks, in addition to the busy workers. `tasks` holds each task's duration,
 /// and `free_in` the time until each suitable busy worker is free. Unknown durations are assumed to be long.
 ///
-/// A task needs no extra worker if a busy one can take it before a new one would be ready, and short tasks share a worker.
-pub fn workers_for(tasks: &[Option<Duration>], free_in: &[Option<Duration>]) -> usize {
+/// A task needs no extra worker if a busy one can take it before a new one would be ready, after `ready_in`, and short tasks share a
+/// worker.
+pub fn workers_for(tasks: &[Option<Duration>], free_in: &[Option<Duration>], ready_in: Duration) -> usize {
     let known = |time: &Option<Duration>| time.unwrap_or(Duration::MAX);
     let mut free_in: BinaryHeap<Reverse<Duration>> = free_in.iter().map(known).map(Reverse).collect();
     let mut left = Duration::ZERO;
     for task in tasks.iter().map(known) {
         let task = task.max(TASK_MIN);
         match free_in.peek_mut() {
-            Some(mut first) if first.0 < READY_AFTER => first.0 = first.0.saturating_add(task),
+            Some(mut first) if first.0 < ready_in => first.0 = first.0.saturating_add(task),
             _ => left += task.min(WORK_PER_WORKER),
         }
     }
@@ -224,7 +224,8 @@ mod tests {
             let known = all.iter().map(|seconds| Some(Duration::from_secs(*seconds)));
             known.collect()
         };
-        let workers = |tasks: &[u64], free_in: &[u64]| workers_for(&seconds(tasks), &seconds(free_in));
+        let workers =
+            |tasks: &[u64], free_in: &[u64]| workers_for(&seconds(tasks), &seconds(free_in), READY_AFTER);
         assert_eq!(workers(&[], &[0]), 0);
         assert_eq!(workers(&[0], &[]), 1);
         assert_eq!(workers(&[5], &[3_600]), 1);
@@ -233,7 +234,12 @@ mod tests {
         // The busy worker takes the first five, and a new one takes twelve more.
         assert_eq!(workers(&[10; 17], &[10]), 1);
         assert_eq!(workers(&[10; 18], &[10]), 2);
-        assert_eq!(workers_for(&[None, None], &[None]), 2);
+        assert_eq!(workers_for(&[None, None], &[None], READY_AFTER), 2);
+        // Nobody queues for twenty minutes to do what is done in three.
+        assert_eq!(
+            workers_for(&seconds(&[10; 18]), &seconds(&[10]), 20 * READY_AFTER),
+            0
+        );
     }
 
     #[test]

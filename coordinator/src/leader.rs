@@ -8,6 +8,7 @@
 mod agenda;
 mod attempts;
 mod builds;
+mod classes;
 mod conversions;
 mod core;
 mod display;

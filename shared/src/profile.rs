@@ -220,6 +220,14 @@ pub fn class_serves(own: &str, wanted: &str) -> bool {
     own == wanted || earlier_classes(own).is_some_and(|earlier| earlier.iter().any(|class| class == wanted))
 }
 
+/// The class on which to time, given one for each worker or pool: the commonest, and one with a GPU if there is any.
+pub fn commonest_class(mut classes: Vec<&str>) -> Option<&str> {
+    classes.sort_unstable();
+    let runs = classes.chunk_by(|one, other| one == other).rev();
+    runs.max_by_key(|run| (class_has_gpu(run[0]), run.len()))
+        .map(|run| run[0])
+}
+
 /// Hardware class of a worker whose trainings use several devices of this class together.
 pub fn hardware_class_devices(class: String, devices: u16) -> String {
     match devices {

@@ -17,8 +17,11 @@ use std::time::Duration;
 
 /// Time limit for the control plane to respond.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// Controllers that the chart needs; all others would only slow things down.
-const CONTROLLERS: &str = "--controllers=job,statefulset,deployment,replicaset";
+/// Controllers that the chart and the built-in roles need; all others would only slow things down.
+const CONTROLLERS: &str =
+    "--controllers=job,statefulset,deployment,replicaset,clusterrole-aggregation,garbagecollector";
+/// Built-in roles. Each has a user of its own name, who has only that role, in the namespace `default`.
+const ROLES: [&str; 2] = ["admin", "edit"];
 /// While a configuration of this name exists, it overrides that of every container.
 const OUTAGE: &str = "outage";
 
@@ -108,7 +111,11 @@ impl Kubernetes {
         let token = "of-the-administrator";
         std::fs::write(
             folder.join("tokens"),
-            format!("{token},admin,admin,system:masters\n"),
+            format!("{token},root,root,system:masters\n")
+                + ROLES
+                    .map(|role| format!("of-{role},{role},{role}\n"))
+                    .concat()
+                    .as_str(),
         )
         .expect("the tokens are written");
         let access = Access {
@@ -158,6 +165,19 @@ impl Kubernetes {
         controllers.push(CONTROLLERS.into());
         cluster.daemon(&deps.join("kubernetes/kube-controller-manager"), &controllers);
         cluster.daemon(&deps.join("kubernetes/kube-scheduler"), &common);
+        for role in ROLES {
+            let (clusterrole, user) = (format!("--clusterrole={role}"), format!("--user={role}"));
+            cluster
+                .kubectl(&["create", "rolebinding", role, &clusterrole, &user])
+                .ok();
+            let may = || {
+                cluster
+                    .kubectl(&["auth", "can-i", "create", "jobs", "--as", role])
+                    .code
+                    == Some(0)
+            };
+            assert!(within(START_LIMIT, may), "the role is empty:\n{}", cluster.logs());
+        }
         cluster.node = Some(Node::start(&cluster.access, sandbox, cpus));
         cluster
     }
@@ -181,9 +201,23 @@ impl Kubernetes {
         self.access.create(object);
     }
 
-    /// Runs `helm` as the administrator.
+    /// Runs `helm` with the role `admin`.
     pub fn helm(&self, arguments: &[&str]) -> ProgramOutput {
-        programs::run(&mut self.access.command("helm", arguments))
+        programs::run(self.access.command("helm", arguments).envs(self.env("admin")))
+    }
+
+    /// Variables that give a program `kubectl`, and one of the [`ROLES`].
+    pub fn env(&self, role: &str) -> [(&'static str, String); 2] {
+        let configuration = self.access.configuration(
+            &format!("role-{role}"),
+            &self.access.server,
+            &format!("of-{role}"),
+        );
+        let path = std::env::var("PATH").unwrap_or_default();
+        [
+            ("KUBECONFIG", configuration.display().to_string()),
+            ("PATH", format!("{}:{path}", self.access.programs.display())),
+        ]
     }
 
     /// Names of the Jobs that have not finished.

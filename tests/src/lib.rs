@@ -45,6 +45,7 @@ pub mod sandbox;
 
 pub mod kubernetes;
 pub mod scaling;
+pub mod successors;
 
 pub mod profile;
 pub mod trainings;

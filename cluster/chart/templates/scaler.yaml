@@ -13,7 +13,6 @@ metadata:
 rules:
 - { apiGroups: [batch], resources: [jobs], verbs: [create, delete, get, list] }
 - { apiGroups: [""], resources: [pods], verbs: [get, list] }
-- { apiGroups: [""], resources: [podtemplates], verbs: [get] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

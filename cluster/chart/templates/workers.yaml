@@ -1,4 +1,7 @@
-{{- range .Values.pools }}
+{{/* The PodTemplate of a pool's workers. Takes the list of the chart's context and the pool. */}}
+{{- define "imgcalc.worker" -}}
+{{- $root := first . }}
+{{- with last . }}
 {{- $pod := .pod | default dict }}
 {{- if $pod.containers }}
 {{- fail (printf "pool %s: the chart defines the containers; use `resources`, `env`, `securityContext` and `volumeMounts`" .name) }}
@@ -10,26 +13,26 @@
 apiVersion: v1
 kind: PodTemplate
 metadata:
-  name: {{ $.Release.Name }}-{{ .name }}
-  labels: {{- mergeOverwrite (include "imgcalc.labels" $ | fromYaml) (.labels | default dict) | toYaml | nindent 4 }}
+  name: {{ $root.Release.Name }}-{{ .name }}
+  labels: {{- mergeOverwrite (include "imgcalc.labels" $root | fromYaml) (.labels | default dict) | toYaml | nindent 4 }}
 template:
   metadata:
-    labels: {{ include "imgcalc.podLabels" (list $ "worker") }}
-    annotations: {{ $.Values.podAnnotations | default dict | toJson }}
+    labels: {{ include "imgcalc.podLabels" (list $root "worker") }}
+    annotations: {{ $root.Values.podAnnotations | default dict | toJson }}
   spec:
-    {{- include "imgcalc.pod" (list $ .) | nindent 4 }}
-    {{- if and (include "imgcalc.identity" $) (not $pod.serviceAccountName) }}
-    serviceAccountName: {{ $.Release.Name }}-base
+    {{- include "imgcalc.pod" (list $root .) | nindent 4 }}
+    {{- if and (include "imgcalc.identity" $root) (not $pod.serviceAccountName) }}
+    serviceAccountName: {{ $root.Release.Name }}-base
     {{- end }}
     {{- with omit $pod "securityContext" "imagePullSecrets" "volumes" }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
     containers:
     - name: worker
-      image: {{ $.Values.image }}
+      image: {{ $root.Values.image }}
       command: [imgcalc-worker]
       args: [--credentials=/etc/imgcalc/credentials]
-      {{- include "imgcalc.container" (list $ .) | nindent 6 }}
+      {{- include "imgcalc.container" (list $root .) | nindent 6 }}
       resources: {{- toYaml (.resources | default dict) | nindent 8 }}
       volumeMounts:
       - { name: credentials, mountPath: /etc/imgcalc/credentials, readOnly: true }
@@ -42,20 +45,23 @@ template:
       {{- end }}
     volumes:
     - name: credentials
-      secret: { secretName: {{ $.Release.Name }}-worker, defaultMode: 0440 }
+      secret: { secretName: {{ $root.Release.Name }}-worker, defaultMode: 0440 }
     {{- if not $hasMemory }}
     - { name: shared-memory, emptyDir: { medium: Memory } }
     {{- end }}
     {{- with $pod.volumes }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
----
+{{- end }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}-pools
 data:
+  {{- range .Values.pools }}
+  {{ .name }}.yaml: {{ include "imgcalc.worker" (list $ .) | toJson }}
+  {{- end }}
   pools.toml: |
     {{- if not (kindIs "invalid" .Values.hours) }}
     hours = {{ toJson .Values.hours }}
@@ -69,5 +75,5 @@ data:
     {{ $field }} = {{ toJson $value }}
     {{- end }}
     {{- end }}
-    kubernetes = { template = "{{ $.Release.Name }}-{{ .name }}" }
+    kubernetes = { file = "{{ .name }}.yaml" }
     {{- end }}

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// If no machine becomes free for this long, the next pools may serve the tasks too.
 const PATIENCE: Duration = Duration::from_secs(600);
+/// Default of a pool's `idle_seconds`, unless its workers take longer to start.
+const IDLE_SECONDS: u32 = 300;
 
 pub struct Pool {
     spec: PoolSpec,
@@ -98,7 +100,7 @@ impl Pool {
 
     /// Describes how a worker would be started, and the provider's response to that.
     pub fn preview(&self, coordinators: &Coordinators) -> Result<String, ClusterError> {
-        let worker = self.worker(coordinators, Some(self.spec.idle_seconds));
+        let worker = self.worker(coordinators, Some(self.idle_seconds()));
         self.provider.preview(&worker)
     }
 
@@ -180,7 +182,7 @@ impl Pool {
         // A worker may register and exit while the provider is preparing its list.
         let mut met = met.lock().unwrap_or_else(PoisonError::into_inner).clone();
         met.retain(|worker| self.view.owns(&worker.name));
-        self.meet(&[registered.clone(), met].concat());
+        self.meet(&[registered.clone(), met].concat(), now);
         let mut listed = match listed {
             Ok(listed) => listed,
             // Its workers may still be running, so the next pools do not take over their tasks immediately.
@@ -241,7 +243,7 @@ impl Pool {
     }
 
     /// Learns from the workers that have registered.
-    fn meet(&mut self, registered: &[WorkerView]) {
+    fn meet(&mut self, registered: &[WorkerView], now: Duration) {
         let known = registered.iter().find_map(Capabilities::of);
         if let Some(known) = &known {
             self.has_worked = true;
@@ -249,7 +251,8 @@ impl Pool {
         }
         self.capabilities = known.or(self.capabilities.take());
         self.view.hardware = self.capabilities.as_ref().map(|known| known.hardware.clone());
-        if self.roster.meet(registered) {
+        if self.roster.meet(registered, now) {
+            self.view.start_seconds = self.roster.start().map(|start| start.as_secs_f64());
             self.scaler.succeeded();
             self.queued_since = None;
         }
@@ -335,14 +338,14 @@ impl Pool {
         }
         let existing = seen.busy + seen.idle + seen.starting + seen.queued;
         for nth in (existing..existing + count).step_by(self.size()) {
-            let idle_seconds = (nth >= self.spec.min).then_some(self.spec.idle_seconds);
+            let idle_seconds = (nth >= self.spec.min).then_some(self.idle_seconds());
             let worker = self.worker(coordinators, idle_seconds);
             if let Err(error) = self.provider.start(&worker) {
                 self.scaler.refused(now);
                 self.view.failed += 1;
                 return self.pause(format!("a worker cannot be started: {error}"));
             }
-            self.roster.started(worker.name);
+            self.roster.started(worker.name, now);
         }
     }
 
@@ -382,6 +385,11 @@ impl Pool {
             false => "",
         };
         self.pause(why + end);
+    }
+
+    fn idle_seconds(&self) -> u32 {
+        let start = self.view.start().unwrap_or_default().as_secs() as u32;
+        self.spec.idle_seconds.unwrap_or(IDLE_SECONDS.max(start))
     }
 
     /// Prefix of its workers' names.

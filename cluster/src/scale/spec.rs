@@ -2,11 +2,11 @@
 
 mod access;
 
-use crate::{Place, Worker};
+use crate::{Place, PodSpec, Worker};
 use imgcalc_shared::field::{FieldError, SECONDS_MAX, ensure};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Default of `squeue_seconds`. Slurm's manual asks programs to call `squeue` as seldom as they can.
@@ -53,8 +53,7 @@ pub struct PoolSpec {
     #[serde(default = "one")]
     pub(super) workers_per_machine: u16,
     /// A worker exits when it has had nothing to do for this long.
-    #[serde(default = "idle_seconds")]
-    pub(super) idle_seconds: u32,
+    pub(super) idle_seconds: Option<u32>,
     /// Extra arguments for `imgcalc-worker`, such as `--base`.
     #[serde(default)]
     worker: Vec<String>,
@@ -78,18 +77,6 @@ pub struct PoolSpec {
     credentials: Option<PathBuf>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PodSpec {
-    /// Name of a `PodTemplate` in the cluster.
-    template: String,
-    namespace: Option<String>,
-}
-
-fn idle_seconds() -> u32 {
-    300
-}
-
 fn one() -> u16 {
     1
 }
@@ -98,6 +85,12 @@ impl PoolsFile {
     /// The most workers that the pools can supply at once.
     pub fn workers_max(&self) -> usize {
         self.pool.iter().map(|pool| pool.max).sum()
+    }
+
+    /// Takes the files that it names as relative to this folder.
+    pub fn resolve(&mut self, folder: &Path) {
+        let pods = self.pool.iter_mut().filter_map(|pool| pool.kubernetes.as_mut());
+        pods.for_each(|pod| pod.resolve(folder));
     }
 
     pub fn check(&self) -> Result<(), FieldError> {
@@ -124,10 +117,7 @@ impl PoolSpec {
                 logs,
                 arguments: arguments.clone(),
             },
-            (_, Some(pod), _) => Place::Kubernetes {
-                template: pod.template.clone(),
-                namespace: pod.namespace.clone(),
-            },
+            (_, Some(pod), _) => Place::Kubernetes(pod.clone()),
             (_, _, Some(program)) => Place::Custom {
                 program: program.clone(),
             },
@@ -231,10 +221,11 @@ impl PoolSpec {
             self.max,
             format!("must be a multiple of {size}, which is pool.workers_per_machine"),
         )?;
+        let idle_seconds = self.idle_seconds.unwrap_or_default();
         ensure(
-            f64::from(self.idle_seconds) <= SECONDS_MAX,
+            f64::from(idle_seconds) <= SECONDS_MAX,
             "pool.idle_seconds",
-            self.idle_seconds,
+            idle_seconds,
             format!("must be at most {SECONDS_MAX}, a day"),
         )?;
         check_hours("pool.hours", self.hours)?;
@@ -250,6 +241,9 @@ impl PoolSpec {
             "is set by the scaler; remove it, and use the pool's own fields",
         )?;
         self.check_env()?;
+        self.kubernetes
+            .iter()
+            .try_for_each(|pod| pod.check(self.devices * size))?;
         if let Some(seconds) = self.squeue_seconds {
             let (field, allowed) = (
                 "pool.squeue_seconds",

@@ -1,9 +1,14 @@
 //! What the leader tells a scaler, and what a scaler tells it about its pools.
 
 use super::WorkerView;
-use crate::Seen;
+use crate::{READY_AFTER, Seen};
+use imgcalc_shared::field::SECONDS_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// About what a registered worker needs to start its runner and to load a task's images.
+const WARM_UP: Duration = Duration::from_secs(10);
 
 /// Number of hexadecimal digits at the end of a worker's name: the first four identify its group; the rest are random.
 const DIGITS: usize = 11;
@@ -37,6 +42,9 @@ pub struct PoolView {
     /// CPU threads of each worker; `None` from the scaler of an earlier release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub threads: Option<u16>,
+    /// The median time from asking for one of its latest workers until it had registered; `None` before the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_seconds: Option<f64>,
     /// Maximum number of workers.
     pub max: usize,
     #[serde(flatten)]
@@ -95,6 +103,16 @@ impl PoolView {
     /// Whether a worker with this name belongs to the pool.
     pub fn owns(&self, worker: &str) -> bool {
         pool_of(worker) == Some(self.name.as_str())
+    }
+
+    /// See [`PoolView::start_seconds`].
+    pub fn start(&self) -> Option<Duration> {
+        Duration::try_from_secs_f64(self.start_seconds?.min(SECONDS_MAX)).ok()
+    }
+
+    /// Time until a new worker can be of use.
+    pub fn ready_after(&self) -> Duration {
+        self.start().map_or(READY_AFTER, |start| start + WARM_UP)
     }
 
     /// The budgets that limit the pool: its own, then the shared one.

@@ -63,7 +63,7 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
     if build.confirmation() != Some(&request) || findings.confirmation.is_none() && findings.faster.is_none()
     {
         request.hardware = match source {
-            Source::Running(_) => timing_class(&source.overview().await?, &build.hardware),
+            Source::Running(_) => timing_class(&source.overview().await?, build.class()),
             Source::Offline(_) => imgcalc_cluster::hardware_class(build.threads, 1)?,
         };
     }
@@ -73,12 +73,7 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
 /// The hardware class on which finalists are timed: `wanted`, unless all workers and pools are of others. A build with a
 /// recorded profile may never see its own class.
 pub(crate) fn timing_class(overview: &Overview, wanted: &str) -> String {
-    let of_workers = overview
-        .workers
-        .iter()
-        .filter_map(|worker| worker.hardware.as_deref());
-    let classes = of_workers.chain(overview.pools.iter().filter_map(|pool| pool.hardware.as_deref()));
-    let classes = classes.map(|class| {
+    let classes = crate::submit::classes(overview).into_iter().map(|class| {
         if class_serves(class, wanted) {
             wanted
         } else {

@@ -112,7 +112,15 @@ pub fn warnings(view: &BuildView) -> Vec<String> {
     let store = store.map(|url| format!("the store {url} does not answer; the workers keep trying"));
     let model = view.warnings.cpu_fallback.iter();
     let model = model.map(|why| format!("the model fell back to the CPU: {why}"));
-    store.chain(model).map(printable).collect()
+    let build = &view.build;
+    let moved = (build.class() != build.hardware).then(|| {
+        format!(
+            "no worker of the hardware class {} was left, so the missing times are measured on {}, with those that they are compared with; all other results are kept",
+            build.hardware,
+            build.class()
+        )
+    });
+    store.chain(model).chain(moved).map(printable).collect()
 }
 
 /// Whether an attempt waits for a store, or all have given up on it for now.

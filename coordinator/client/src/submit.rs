@@ -6,7 +6,7 @@ use crate::recorded::Recorded;
 use crate::source::Source;
 use crate::spec_file::{self, SpecFile};
 use crate::target::Target;
-use crate::{earlier_class, first_weights, notes};
+use crate::{first_weights, known_build, notes};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_coordinator::view::{Overview, PoolView};
@@ -16,7 +16,7 @@ use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{AdoptRequest, SubmitRequest};
-use std::collections::BTreeSet;
+use imgcalc_shared::profile::commonest_class;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -28,10 +28,11 @@ const WORKER_LOOKS: usize = 20;
 const POOL_LOOKS: usize = 120;
 
 /// Submits a build to running coordinators. Returns its id, and whether it had been submitted before. `hardware` is the
-/// class to profile on, if the user named one.
+/// class to profile on, if the user named one. Otherwise the spec's build continues, or a new one begins on the `preferred` class.
 pub async fn submit(
     file: &SpecFile,
     hardware: Option<String>,
+    preferred: Option<String>,
     recorded: Option<Recorded>,
     priority: i32,
     group: &LeaderClient,
@@ -41,17 +42,24 @@ pub async fn submit(
     let mut source = Source::Running(group.clone());
     let named = hardware.or_else(|| file.spec.profile.hardware.clone());
     let named = named.or_else(|| Some(recorded.as_ref()?.hardware.clone()));
-    let is_named = named.is_some();
-    let hardware = match named {
+    let is_pinned = named.is_some();
+    let hardware = match named.or(preferred) {
         Some(hardware) => hardware,
-        None => only_class(&mut source).await?,
+        None => usual_class(&mut source).await?,
     };
     let mut surroundings = spec_file::surroundings(file, dataset, hardware)?;
-    if !is_named && let Some(class) = earlier_class::of_known_build(file, &surroundings, &mut source).await? {
+    let overview = source.overview().await?;
+    let come_and_go = !overview.pools.is_empty();
+    let offered = [classes(&overview), vec![&surroundings.hardware]].concat();
+    if !is_pinned
+        && let Some(class) =
+            known_build::class(file, &surroundings, &offered, come_and_go, &mut source).await?
+    {
         surroundings.hardware = class;
     }
-    let pool = pool_size(&source.overview().await?).max(file.spec.workers.count.into());
+    let pool = pool_size(&overview).max(file.spec.workers.count.into());
     let mut build = file.spec.resolve(&surroundings)?.on_workers(pool);
+    build.is_pinned = is_pinned;
     if let (Some(confirm), Some(_)) = (&mut build.confirm, &recorded) {
         confirm.hardware = timing_class(&source.overview().await?, &build.hardware);
     }
@@ -88,16 +96,17 @@ pub fn pool_size(overview: &Overview) -> usize {
     present + overview.pools.iter().map(room).sum::<usize>()
 }
 
-/// The hardware class that all workers and pools share. Fails if there is no class or more than one.
-async fn only_class(source: &mut Source) -> anyhow::Result<String> {
+/// The hardware class of each worker and pool that has reported one.
+pub fn classes(overview: &Overview) -> Vec<&str> {
+    let of_workers = overview.workers.iter().map(|worker| &worker.hardware);
+    let of_pools = overview.pools.iter().map(|pool| &pool.hardware);
+    of_workers.chain(of_pools).filter_map(Option::as_deref).collect()
+}
+
+/// The [commonest](commonest_class) hardware class of the workers and pools. Fails if there is none.
+async fn usual_class(source: &mut Source) -> anyhow::Result<String> {
     let overview = with_workers(source).await?;
-    let of_workers = overview
-        .workers
-        .iter()
-        .filter_map(|worker| worker.hardware.as_ref());
-    let of_pools = overview.pools.iter().filter_map(|pool| pool.hardware.as_ref());
-    let classes: BTreeSet<&String> = of_workers.chain(of_pools).collect();
-    let mut classes = classes.into_iter();
+    let classes = classes(&overview);
     let paused = overview
         .pools
         .iter()
@@ -107,20 +116,18 @@ async fn only_class(source: &mut Source) -> anyhow::Result<String> {
             "there is no worker, so the hardware class to profile on is unknown; pool {name} is paused: {why}"
         );
     }
-    let first = classes.next().context(
+    let usual = commonest_class(classes.clone()).context(
         "there is no worker, so the hardware class to profile on is unknown; start one with \
          `imgcalc-worker --coordinators …`, or name the class with --hardware, or with `profile.hardware` in the spec \
          (`imgcalc-worker hardware` prints it)",
     )?;
-    let others: Vec<&str> = classes.map(String::as_str).collect();
-    anyhow::ensure!(
-        others.is_empty(),
-        "the workers belong to several hardware classes, {} and {}; name the one to profile on with --hardware, or with \
-         `profile.hardware` in the spec",
-        printable(first),
-        printable(others.join(", "))
-    );
-    Ok(first.clone())
+    if classes.iter().any(|class| *class != usual) {
+        note!(
+            "the workers have several hardware classes; a new build is timed on {}, unless --hardware names another",
+            printable(usual)
+        );
+    }
+    Ok(usual.into())
 }
 
 /// Waits until the hardware class of a worker or a pool is known, and returns the overview. Workers may be starting,

@@ -1,6 +1,7 @@
 //! A build: a spec resolved against its dataset and hardware. Nothing else influences the outcome.
 
 mod amendment;
+mod classes;
 mod conversions;
 mod students;
 mod width;
@@ -91,8 +92,11 @@ pub struct Build {
     pub search_hyper: Option<HyperSearch>,
     /// Number of images in a batch when profiling.
     pub batch: u32,
-    /// Hardware class on which all times are measured.
+    /// Hardware class on which times are measured, until the build [moves](Build::class).
     pub hardware: String,
+    /// Whether the user has named that class, so that the build waits for it and never moves. Not part of the identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pinned: bool,
     /// The files to compare formats with: the reference, then the others with the largest images first.
     pub baselines: Vec<Files>,
     /// Whether the net is trained separately on lossy files of full size. Otherwise one training on the dataset's pixels
@@ -130,6 +134,7 @@ impl Build {
         let identity = Build {
             base: String::new(),
             dataset_name: String::new(),
+            is_pinned: false,
             images: self.images.at_start(),
             confirm: asked.map(|confirm| Confirm {
                 hardware: String::new(),
@@ -177,7 +182,7 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             self.net.release(),
-            Release::V0_4.when(self.table.is_some()),
+            Release::V0_4.when(self.table.is_some() || self.is_pinned),
             Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
             Release::V0_4.when(self.faster().is_some_and(|faster| faster.is_measured)),
             V0_3.when(self.faster().is_some() || self.width.is_some()),

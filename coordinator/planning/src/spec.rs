@@ -1,7 +1,7 @@
 //! The build spec that a user writes in TOML.
 
 mod aliases;
-mod check;
+pub(crate) mod check;
 mod confirm;
 mod design;
 mod embedding;

@@ -5,6 +5,7 @@ use super::request::LeaderError;
 use crate::ledger::{Command, Effect, Wanted};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::versions::BuildVersions;
+use imgcalc_shared::release::Release;
 
 impl Core {
     /// Submits a build. Returns its id, and whether the ledger already had it. Such a build keeps its versions.
@@ -22,6 +23,7 @@ impl Core {
             build.width = None;
             build.confirm.take_if(|confirm| confirm.is_implied);
         }
+        build.is_pinned &= self.state.format() >= Release::V0_4.ledger_format();
         build.keep_students_of(self.state.builds().values().map(|stored| &stored.build));
         let effect = self.propose(Command::Submit {
             build,

@@ -2,6 +2,7 @@
 
 use super::LeaseTerms;
 use super::agenda::Agenda;
+use super::classes::Stranded;
 use super::exclusions::Exclusions;
 use super::held::Held;
 use super::logbook::Logbook;
@@ -62,6 +63,7 @@ pub(crate) struct Core {
     pub(super) looked_at_ms: u64,
     /// Time of the last search for workers that can shut down.
     pub(super) released_at_ms: u64,
+    pub(super) stranded: Stranded,
     /// Whether a request has come in, or a plan has changed, since the last assignment of work.
     must_assign: bool,
     /// Commands that are applied but not yet proposed.
@@ -101,6 +103,7 @@ impl Core {
             cpu_fallbacks: BTreeMap::new(),
             looked_at_ms: u64::MAX,
             released_at_ms: 0,
+            stranded: Stranded::default(),
             must_assign: true,
             commands: Vec::new(),
             answers: Vec::new(),
@@ -326,6 +329,7 @@ impl Core {
             self.workers.expire_questions(now_ms);
             self.raise_versions(now_ms);
             self.withdraw_conversions(now_ms);
+            self.move_stranded(now_ms);
         }
         if std::mem::take(&mut self.must_assign) || time_passed {
             let planned = self.replan(now_ms);

@@ -87,11 +87,17 @@ impl Core {
                 tasks.entry((None, base)).or_default().extend(expected);
             }
         }
+        let pools = self.pools.views(now_ms);
+        let ready_in = pools
+            .iter()
+            .map(PoolView::ready_after)
+            .min()
+            .unwrap_or(READY_AFTER);
         let waiting = tasks.into_iter().map(|((hardware, base), tasks)| Waiting {
             hardware: hardware.map(String::from),
             base: base.into(),
             tasks: tasks.len(),
-            workers: workers_for(&tasks, &self.free_in(hardware, base, now_ms)),
+            workers: workers_for(&tasks, &self.free_in(hardware, base, now_ms), ready_in),
         });
         waiting.collect()
     }
@@ -116,13 +122,22 @@ impl Core {
         agenda.ends_in(&held.task, held.so_far(now_ms))
     }
 
-    /// Shuts down temporary workers for which there will be no task before a new worker could replace them.
+    /// Shuts down temporary workers for which there will be no task before a new worker could replace them. Nobody knows what
+    /// will be submitted, so each first stays idle for as long as its pool takes to start one.
     pub(super) fn release_idle(&mut self, now_ms: u64) {
         // The clock may also have been set back.
         if self.released_at_ms.abs_diff(now_ms) < RELEASE_MS {
             return;
         }
-        let (mut idle, others) = self.workers.idle(now_ms);
+        let pools = self.pools.views(now_ms);
+        let pool_of = |name: &str| pools.iter().find(|pool| pool.owns(name));
+        let stays = |name: &str| pool_of(name).and_then(PoolView::start).unwrap_or_default();
+        let (mut idle, others) = self.workers.idle(now_ms, stays);
+        let horizon = idle
+            .iter()
+            .filter_map(|name| pool_of(name))
+            .map(PoolView::ready_after)
+            .max();
         // A build whose plan is missing may need them.
         if idle.is_empty() || self.unplanned().next().is_some() {
             return;
@@ -132,7 +147,7 @@ impl Core {
         let mut bases: BTreeSet<String> = BTreeSet::new();
         for id in &running {
             // Heartbeats must not wait for the plans of all builds, so the search continues in the next turn.
-            let Some(more) = self.wanted_soon(id, now_ms) else {
+            let Some(more) = self.wanted_soon(id, horizon.unwrap_or(READY_AFTER), now_ms) else {
                 return;
             };
             if more > 0 {
@@ -160,7 +175,7 @@ impl Core {
 
     /// Number of additional workers that a build can use before a new one would be ready. Returns `None` if a plan had to be
     /// derived to find out; the next call then has the answer.
-    fn wanted_soon(&mut self, id: &BuildId, now_ms: u64) -> Option<usize> {
+    fn wanted_soon(&mut self, id: &BuildId, ready_in: Duration, now_ms: u64) -> Option<usize> {
         let agenda = &self.agendas[id];
         if agenda.tasks().len() > FORESIGHT_TASKS_MAX {
             return Some(self.workers.known.len());
@@ -170,7 +185,7 @@ impl Core {
         // A task about which nothing is known may take as long again as it already has.
         let ends_soon = |held: &&&Held| {
             let ends_in = self.ends_in(held, now_ms);
-            ends_in.unwrap_or(held.so_far(now_ms)) < READY_AFTER
+            ends_in.unwrap_or(held.so_far(now_ms)) < ready_in
         };
         let ending: BTreeSet<TaskId> = running.iter().filter(ends_soon).map(|held| held.task).collect();
         if let Some((at_ms, ready)) = agenda.foreseen
@@ -224,7 +239,7 @@ impl Core {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::leader::LeaseTerms;
     use crate::leader::logbook::Logbook;
@@ -236,7 +251,7 @@ mod tests {
     use imgcalc_planning::plan::testing::build;
     use tokio::sync::oneshot;
 
-    fn worker(name: &str, temporary: bool) -> WorkerFacts {
+    pub(in crate::leader) fn worker(name: &str, temporary: bool) -> WorkerFacts {
         WorkerFacts {
             id: WorkerId {
                 name: name.into(),
@@ -251,9 +266,9 @@ mod tests {
         }
     }
 
-    /// When the first of these workers is told to shut down, in ms; `None` if that does not happen within a minute.
-    fn ends_at_ms(workers: Vec<WorkerFacts>, builds: Vec<Build>) -> Option<u64> {
+    pub(in crate::leader) fn core_with(builds: Vec<Build>) -> Core {
         let mut core = Core::new(State::default(), Logbook::new(None), 1, LeaseTerms::default());
+        core.upgrade(crate::ledger::FORMAT);
         for build in builds {
             let (reply, _) = oneshot::channel();
             let submit = Request::Submit {
@@ -264,6 +279,16 @@ mod tests {
             };
             core.handle(submit, 0);
         }
+        core
+    }
+
+    /// When the first of these workers is told to shut down, in ms; `None` if that does not happen within a minute.
+    fn ends_at_ms(workers: Vec<WorkerFacts>, builds: Vec<Build>) -> Option<u64> {
+        ends_in_pools(workers, builds, &[])
+    }
+
+    fn ends_in_pools(workers: Vec<WorkerFacts>, builds: Vec<Build>, pools: &[PoolView]) -> Option<u64> {
+        let mut core = core_with(builds);
         let mut answers = Vec::new();
         for worker in workers {
             let id = worker.id.clone();
@@ -280,6 +305,7 @@ mod tests {
             answers.push(answer);
         }
         (0..59_000).step_by(500).find(|&now_ms| {
+            core.demand(1, pools.into(), now_ms);
             core.advance(now_ms);
             let mut answers = answers.iter_mut().map(|answer| answer.try_recv());
             answers.any(|answer| matches!(answer, Ok(Ok(WorkReply::Drain))))
@@ -293,6 +319,25 @@ mod tests {
         assert_eq!(ends_at_ms(true, Vec::new()), Some(REGISTERED_MS_MIN));
         // Tasks are waiting, so the worker may be needed.
         assert_eq!(ends_at_ms(true, vec![build()]), None);
+    }
+
+    #[test]
+    fn an_idle_worker_stays_for_as_long_as_its_pool_takes_to_start_one() {
+        for (start_seconds, expected) in [
+            (1.0, Some(REGISTERED_MS_MIN)),
+            (40.0, Some(40_000)),
+            (900.0, None),
+        ] {
+            let pool = PoolView {
+                name: "a".into(),
+                start_seconds: Some(start_seconds),
+                ..PoolView::default()
+            };
+            assert_eq!(
+                ends_in_pools(vec![worker("a-0123456789a", true)], Vec::new(), &[pool]),
+                expected
+            );
+        }
     }
 
     #[test]
@@ -320,8 +365,14 @@ mod tests {
         let end = 2 * REGISTERED_MS_MIN;
         ask(&mut workers, end);
         let names = vec!["a-1".to_string()];
-        assert_eq!(workers.idle(end + IDLE_MS_MIN - 1), (Vec::new(), names.clone()));
-        assert_eq!(workers.idle(end + IDLE_MS_MIN), (names, Vec::new()));
+        assert_eq!(
+            workers.idle(end + IDLE_MS_MIN - 1, |_| Duration::ZERO),
+            (Vec::new(), names.clone())
+        );
+        assert_eq!(
+            workers.idle(end + IDLE_MS_MIN, |_| Duration::ZERO),
+            (names, Vec::new())
+        );
     }
 
     #[test]

@@ -8,6 +8,7 @@ use imgcalc_shared::format::Family;
 use imgcalc_shared::task::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How long a training waits for the worker that just finished its parent to ask for work again, in ms. That
 /// takes one round trip; another worker would need longer to start a runner and to load columns and weights.
@@ -210,14 +211,14 @@ impl Workers {
         self.known.get_mut(worker)?.asking.take()
     }
 
-    /// The workers that are waiting for work: temporary ones that may be told to shut down, and all others.
-    pub(super) fn idle(&self, now_ms: u64) -> (Vec<String>, Vec<String>) {
+    /// The workers that are waiting for work: temporary ones that may be told to shut down, and all others. `stays` gives the
+    /// least idle time of each.
+    pub(super) fn idle(&self, now_ms: u64, stays: impl Fn(&str) -> Duration) -> (Vec<String>, Vec<String>) {
         let may_end = |known: &KnownWorker| {
+            let idle_ms = IDLE_MS_MIN.max(stays(&known.facts.id.name).as_millis() as u64);
             known.facts.temporary
                 && known.registered_at_ms + REGISTERED_MS_MIN <= now_ms
-                && known
-                    .idle_since_ms
-                    .is_some_and(|since| since + IDLE_MS_MIN <= now_ms)
+                && known.idle_since_ms.is_some_and(|since| since + idle_ms <= now_ms)
         };
         let asking = self.asking.iter().cloned();
         asking.partition(|name| self.known.get(name).is_some_and(may_end))

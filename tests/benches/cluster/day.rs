@@ -185,7 +185,7 @@ impl Day {
                 free_in.extend(running.map(|(planned, so_far)| build.pace.left(planned, so_far)));
             }
         }
-        look.needed = workers_for(&tasks, &free_in);
+        look.needed = workers_for(&tasks, &free_in, READY_AFTER);
         look
     }
 

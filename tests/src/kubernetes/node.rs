@@ -89,7 +89,11 @@ impl Node {
         let programs = programs::program("imgcalc");
         let programs = programs.parent().expect("it is in a folder").display();
         let tools = access.programs.display();
-        variables.push(("PATH".into(), format!("{programs}:{tools}:{path}")));
+        let own = sandbox.path("bin").display().to_string();
+        variables.push(("PATH".into(), format!("{own}:{programs}:{tools}:{path}")));
+        // As in the image, whose user has no entry in /etc/passwd.
+        variables.push(("HOME".into(), "/nonexistent".into()));
+        variables.push(("HF_HUB_OFFLINE".into(), "1".into()));
         let (stops, printed) = (Arc::new(AtomicBool::new(false)), Arc::default());
         let mut kubelet = Kubelet {
             access: access.clone(),
@@ -279,6 +283,7 @@ impl Kubelet {
         // The shell searches the container's PATH.
         let mut command = Command::new("sh");
         command.args(["-c", "exec \"$0\" \"$@\""]).args(&words);
+        command.env_remove("USER").env_remove("LOGNAME");
         command.envs(variables).current_dir(&self.access.folder);
         let running = programs::start(&mut command);
         let begin = json!({ "running": { "startedAt": object["metadata"]["creationTimestamp"] } });

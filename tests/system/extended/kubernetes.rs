@@ -1,11 +1,12 @@
-//! The chart on a real Kubernetes control plane: coordinators, credentials, and workers that come and go.
+//! `--pools` and the chart on a real Kubernetes control plane: coordinators, credentials, and workers that come and go.
 
 use imgcalc_tests::answers::list;
+use imgcalc_tests::group::Group;
 use imgcalc_tests::kubernetes::Kubernetes;
-use imgcalc_tests::processes::{self, Process};
+use imgcalc_tests::processes::{self, Process, within};
 use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::scaling::{self, Scenario, WORKER_ARGUMENTS};
-use imgcalc_tests::{programs, root};
+use imgcalc_tests::{programs, root, successors};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -13,6 +14,67 @@ const ADDRESSES: &str = "imgcalc-1.imgcalc:4700,imgcalc-2.imgcalc:4700,imgcalc-3
 /// The end of a worker's argument, which Kubernetes must not expand.
 const DOLLARS: &str = "$(IMGCALC_NODE)$$";
 const REFUSAL: &str = "this team has no GPUs";
+
+#[test]
+fn the_role_edit_and_an_image_give_a_table_through_a_kill_and_leave_nothing() {
+    let sandbox = Sandbox::new();
+    let cluster = Kubernetes::start(&sandbox, 2);
+    cluster
+        .kubectl(&[
+            "label",
+            "namespace",
+            "default",
+            "pod-security.kubernetes.io/enforce=restricted",
+        ])
+        .ok();
+    successors::install(&sandbox);
+    let write_pool = |pod: &str| {
+        let text = format!(
+            "coordinator = 'localhost'\n[[pool]]\nname = 'own'\nmax = 1\nthreads = 1\nworker = ['--allow={}']\nkubernetes = {pod}",
+            sandbox.path("").canonicalize().unwrap().display()
+        );
+        std::fs::write(sandbox.path("pools.toml"), text).unwrap();
+    };
+    write_pool("{ image = 'imgcalc', gpus = 0 }");
+    let start = |command: &mut std::process::Command| programs::start(command.envs(cluster.env("edit")));
+    successors::predict(&sandbox, start, || cluster.pod_logs().into_values().collect());
+    let left = || {
+        cluster
+            .kubectl(&["get", "jobs,pods,secrets", "--output=name"])
+            .ok()
+            .stdout
+    };
+    assert!(within(programs::PATIENCE, || left().is_empty()), "{}", left());
+
+    // A released file, whose template this role may not read.
+    let pod = json!({ "securityContext": { "fsGroup": 1000 }, "containers": [{ "name": "worker", "image": "released" }] });
+    cluster.create(&json!({ "apiVersion": "v1", "kind": "PodTemplate", "metadata": { "name": "gpu" }, "template": { "spec": pod } }));
+    write_pool("{ template = 'gpu' }");
+    let mut group = Group::running(&sandbox, &[]);
+    let dry_run = || {
+        start(&mut sandbox.command(&["scale", "pools.toml", "--dry-run", "--to", &group.addresses()]))
+            .finish(programs::PATIENCE)
+    };
+    let refused = dry_run();
+    assert!(
+        refused.code == Some(1) && format!("{refused:?}").contains("forbidden"),
+        "{refused:?}"
+    );
+    cluster
+        .kubectl(&["create", "role", "reads", "--verb=get", "--resource=podtemplates"])
+        .ok();
+    cluster
+        .kubectl(&["create", "rolebinding", "reads", "--role=reads", "--user=edit"])
+        .ok();
+    assert!(
+        within(programs::PATIENCE, || dry_run()
+            .stdout
+            .contains("image: released")),
+        "{:?}",
+        dry_run()
+    );
+    group.end();
+}
 
 #[test]
 fn the_chart_starts_a_group_whose_workers_come_and_go() {
@@ -187,11 +249,11 @@ fn install(sandbox: &Sandbox, cluster: &Kubernetes) {
     }
     let refused = helm("upgrade", &["--set", "coordinators.count=5"]).stderr;
     assert!(refused.contains("cannot change"), "{refused}");
-    assert_values_reach_the_pods(cluster, &helm("template", &[]).ok().stdout);
+    assert_values_reach_the_pods(sandbox, cluster, &helm("template", &[]).ok().stdout);
 }
 
 /// Checks what the test's node ignores.
-fn assert_values_reach_the_pods(cluster: &Kubernetes, manifests: &str) {
+fn assert_values_reach_the_pods(sandbox: &Sandbox, cluster: &Kubernetes, manifests: &str) {
     // The hook, the coordinators and the scaler, and then the two pools.
     for (text, count) in [
         ("image: small", 3),
@@ -201,7 +263,13 @@ fn assert_values_reach_the_pods(cluster: &Kubernetes, manifests: &str) {
         assert_eq!(manifests.matches(text).count(), count, "{text}");
     }
     let get = |object: &str| cluster.kubectl(&["get", object, "--output=json"]).json();
-    let pod = |pool: &str| get(&format!("podtemplate/imgcalc-{pool}"))["template"]["spec"].take();
+    let pod = |pool: &str| {
+        let text = &get("configmap/imgcalc-pools")["data"][format!("{pool}.yaml")];
+        let file = sandbox.path("template.yaml").display().to_string();
+        std::fs::write(&file, text.as_str().expect("a template")).unwrap();
+        let read = ["create", "--dry-run=server", "--output=json", "--filename", &file];
+        cluster.kubectl(&read).json()["template"]["spec"].take()
+    };
     let (spot, wrong) = (pod("spot"), pod("wrong"));
     let security = json!({
         "runAsNonRoot": true, "runAsUser": 1000, "fsGroup": 1000, "fsGroupChangePolicy": "OnRootMismatch",

@@ -2,18 +2,20 @@
 //! an ordinary user, and its workers are in a hidden partition.
 
 use image::ImageFormat;
-use imgcalc_cluster::quoted;
+use imgcalc_cluster::{PROGRAM_VARIABLE, quoted};
 use imgcalc_tests::answers::{assert_never_repeated, attempts, list, number};
 use imgcalc_tests::dice::{Dice, SEED_VARIABLE};
 use imgcalc_tests::group::Group;
 use imgcalc_tests::images::class_folders;
-use imgcalc_tests::processes::{self, Role, within};
+use imgcalc_tests::processes::{self, within};
 use imgcalc_tests::programs::{self, PATIENCE};
 use imgcalc_tests::sandbox::{Sandbox, files};
 use imgcalc_tests::scaling::{self, LOG_FILTER, Scenario, WORKER_ARGUMENTS};
 use imgcalc_tests::slurm::Slurm;
+use imgcalc_tests::successors;
 use rustix::process::Signal;
 use std::path::PathBuf;
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -240,6 +242,7 @@ fn one_command_makes_a_net_faster_through_kills_and_leaves_no_job() {
     let sandbox = Sandbox::new();
     let slurm = Slurm::start();
     class_folders(&sandbox.path("photos"), 200, ImageFormat::Png);
+    let worker = successors::install(&sandbox);
     let write_pool = |option: &str| {
         let text = format!(
             "coordinator = 'localhost'\n[[pool]]\nname = 'own'\nmax = 1\nthreads = 1\nslurm = ['{option}']\n\
@@ -250,6 +253,7 @@ fn one_command_makes_a_net_faster_through_kills_and_leaves_no_job() {
     let start = |line: &str| {
         let mut command = sandbox.command(&Vec::from_iter(line.split(' ')));
         command.args(["--pools=pools.toml", "--json"]);
+        command.env(PROGRAM_VARIABLE, &worker);
         programs::start(command.envs(slurm.env()).envs(programs::python_with_nets()))
     };
     let find = r#"find photos --faster --student=none --student-time=200ms --lose=20% --size=16 --epochs=10 --net={"name":"plain","width":8}"#;
@@ -280,6 +284,7 @@ fn one_command_makes_a_net_faster_through_kills_and_leaves_no_job() {
     let left = jobs();
     assert_eq!(left.len(), 1);
 
+    successors::change_class(&sandbox);
     let second = start(find);
     assert!(
         within(PATIENCE, || second.stderr().contains("build photos-model-")),
@@ -287,17 +292,23 @@ fn one_command_makes_a_net_faster_through_kills_and_leaves_no_job() {
         second.stderr()
     );
     assert!(!jobs().contains(&left[0]));
+    assert!(
+        second.stderr().contains("continuing build photos-reference-"),
+        "{}",
+        second.stderr()
+    );
     let mut before = attempts(&sandbox, "default");
     assert!(within(LIMIT, || {
         before = attempts(&sandbox, "default");
         before.values().any(|task| task.status == "done")
     }));
-    let mut workers = sandbox.processes();
-    workers.retain(|process| process.role == Role::Worker);
-    assert!(!workers.is_empty());
-    workers.into_iter().for_each(processes::kill);
+    successors::change_class(&sandbox);
+    successors::kill(&sandbox);
 
-    let found = &second.finish(PATIENCE).json()["faster"];
+    let done = second.finish(PATIENCE);
+    assert!(done.stderr.contains("-t2 was left"), "{}", done.stderr);
+    let found = &done.json()["faster"];
+    assert!(found["hardware"].as_str().unwrap().ends_with("-t1"), "{found:#}");
     assert!(
         number(found, "accuracy") > 0.6 && found["images"] == 80,
         "{found:#}"
@@ -317,5 +328,10 @@ fn one_command_makes_a_net_faster_through_kills_and_leaves_no_job() {
     let converted = start("convert photos --like=photos-reference --as=jpeg-75 --out=small");
     assert_eq!(converted.finish(PATIENCE).json()["new"]["images"], 200);
     assert!(jobs().is_empty());
-    sandbox.assert_nothing_runs("the last command");
+
+    let start =
+        |command: &mut Command| programs::start(command.envs(slurm.env()).env(PROGRAM_VARIABLE, &worker));
+    std::fs::remove_dir_all(sandbox.path("default/logs")).unwrap();
+    successors::predict(&sandbox, start, || sandbox.logs("default"));
+    assert!(jobs().is_empty());
 }

@@ -233,7 +233,12 @@ impl Link {
                 .orphan
                 .unwrap_or(Duration::from_millis(reply.orphan_ms)),
         };
-        tracing::info!(worker = reply.worker, name, "registered");
+        tracing::info!(
+            worker = reply.worker,
+            name,
+            hardware = self.identity.hardware,
+            "registered"
+        );
         self.with(|state| {
             state.worker = Some(reply.worker.clone());
             (state.served, state.intervals) = (true, intervals);

@@ -1,7 +1,7 @@
 //! Ends the workers of a pool.
 
 use super::{Coordinators, Pool};
-use crate::{ClusterError, WorkerState};
+use crate::{ClusterError, Listed, WorkerState};
 use imgcalc_program::note;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -35,7 +35,23 @@ impl Pool {
             }));
             match pauses.next().filter(|_| !left.is_empty()) {
                 Some(seconds) => std::thread::sleep(Duration::from_secs(seconds)),
-                None => return left.iter().for_each(|line| note!("{line}")),
+                None => break left.iter().for_each(|line| note!("{line}")),
+            }
+        }
+        pools.iter_mut().for_each(|pool| pool.forget_ended(coordinators));
+    }
+
+    /// If a worker has failed to start, a message has named its log, and the cluster deletes that by itself later.
+    fn forget_ended(&mut self, coordinators: &Coordinators) {
+        if self.view.failed > 0 {
+            return;
+        }
+        let prefix = self.prefix(coordinators);
+        for Listed { name, state } in self.provider.list().unwrap_or_default() {
+            let has_ended = matches!(state, WorkerState::Ended(_) | WorkerState::Preempted);
+            if has_ended && self.view.owns(&name) && name.starts_with(&prefix) {
+                // If this fails, it is deleted later too.
+                let _ = self.provider.forget(&name);
             }
         }
     }

@@ -3,7 +3,7 @@
 
 use crate::scale::{WorkerView, allocation_of};
 use crate::{Listed, Seen, WorkerState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// A new allocation may be missing from a cloud provider's list for this long, and so may a worker from the leader's
@@ -13,11 +13,21 @@ const LAG: Duration = Duration::from_secs(60);
 /// for indefinitely.
 const SILENCE: Duration = Duration::from_secs(1800);
 
+/// The number of starts whose median counts. A queue changes within hours.
+const STARTS: usize = 5;
+
+struct Asked {
+    at: Duration,
+    /// When it was first missing from the provider's list.
+    missing_since: Option<Duration>,
+}
+
 #[derive(Default)]
 pub(super) struct Roster {
-    /// Allocations that this process has started and no coordinator has seen yet, each with the time at which it was
-    /// first missing from the provider's list.
-    unregistered: BTreeMap<String, Option<Duration>>,
+    /// Allocations that this process has started and no coordinator has seen yet.
+    unregistered: BTreeMap<String, Asked>,
+    /// How long the latest ones have taken to register, the oldest first.
+    starts: VecDeque<Duration>,
     /// Allocations that are running without a registered worker, each with the time at which this was first seen.
     silent: BTreeMap<String, Duration>,
     /// The same for allocations of which only some workers are registered.
@@ -34,8 +44,21 @@ pub(super) fn workers_of<'a>(
 }
 
 impl Roster {
-    pub(super) fn started(&mut self, name: String) {
-        self.unregistered.insert(name, None);
+    pub(super) fn started(&mut self, name: String, now: Duration) {
+        self.unregistered.insert(
+            name,
+            Asked {
+                at: now,
+                missing_since: None,
+            },
+        );
+    }
+
+    /// See [`crate::scale::PoolView::start_seconds`].
+    pub(super) fn start(&self) -> Option<Duration> {
+        let mut sorted: Vec<Duration> = self.starts.iter().copied().collect();
+        sorted.sort();
+        sorted.get(sorted.len() / 2).copied()
     }
 
     /// Whether every allocation that this process has started has registered or ended.
@@ -53,10 +76,14 @@ impl Roster {
     }
 
     /// Returns whether any of these workers belongs to a new allocation.
-    pub(super) fn meet(&mut self, registered: &[WorkerView]) -> bool {
+    pub(super) fn meet(&mut self, registered: &[WorkerView], now: Duration) -> bool {
         let before = self.unregistered.len();
-        self.unregistered
-            .retain(|name, _| workers_of(name, registered).next().is_none());
+        let met = self
+            .unregistered
+            .extract_if(.., |name, _| workers_of(name, registered).next().is_some());
+        self.starts
+            .extend(met.map(|(_, asked)| now.saturating_sub(asked.at)));
+        self.starts.drain(..self.starts.len().saturating_sub(STARTS));
         self.unregistered.len() < before
     }
 
@@ -64,7 +91,7 @@ impl Roster {
     /// no longer listed.
     pub(super) fn take_failed(&mut self, listed: &[Listed], now: Duration) -> Vec<(String, Option<String>)> {
         let mut failed = Vec::new();
-        self.unregistered.retain(|name, missing_since| {
+        self.unregistered.retain(|name, Asked { missing_since, .. }| {
             let found = listed.iter().find(|listed| listed.name == *name);
             let how = match found.map(|listed| &listed.state) {
                 Some(WorkerState::Queued(_) | WorkerState::Running) => {
@@ -94,7 +121,12 @@ impl Roster {
     ) -> (Seen, usize) {
         let mut seen = Seen {
             // Those that the provider has not listed yet.
-            queued: size * self.unregistered.values().flatten().count(),
+            queued: size
+                * self
+                    .unregistered
+                    .values()
+                    .filter(|asked| asked.missing_since.is_some())
+                    .count(),
             ..Seen::default()
         };
         let mut departed = 0;
@@ -129,5 +161,24 @@ impl Roster {
         let silent: Vec<String> = silent.map(|(name, _)| name.clone()).collect();
         silent.iter().for_each(|name| self.forget(name));
         silent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_start_is_the_median_of_the_latest_five() {
+        let mut roster = Roster::default();
+        assert_eq!(roster.start(), None);
+        let mut median_after = |seconds: u64| {
+            roster.started("a".into(), Duration::from_secs(7));
+            let worker = WorkerView::idle("a.1");
+            assert!(roster.meet(&[worker], Duration::from_secs(7 + seconds)));
+            roster.start().unwrap().as_secs()
+        };
+        let medians = [900, 20, 30, 900, 900, 10, 10, 10].map(&mut median_after);
+        assert_eq!(medians, [900, 900, 30, 900, 900, 30, 30, 10]);
     }
 }

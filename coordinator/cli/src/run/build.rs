@@ -9,13 +9,13 @@ use imgcalc_client::source::Source;
 use imgcalc_client::spec_file::SpecFile;
 use imgcalc_client::submit::submit;
 use imgcalc_client::target::Target;
-use imgcalc_client::{classes, earlier_class, first_weights, notes, recorded, spec_file};
+use imgcalc_client::{classes, first_weights, known_build, notes, recorded, spec_file};
 use imgcalc_cluster::hardware_class;
 use imgcalc_cluster::scale::PoolsFile;
-use imgcalc_coordinator::ledger::Record;
+use imgcalc_coordinator::ledger::{BuildPhase, Record};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
-use imgcalc_planning::build::Build;
+use imgcalc_planning::build::{Amendment, Build};
 use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::plan::{Ended, Stage, plan};
 use imgcalc_planning::spec::DatasetFacts;
@@ -67,11 +67,11 @@ pub(crate) async fn to_end(
         );
     }
     let mut surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
-    if wanted.is_none()
-        && own.starts_with("gpu-")
+    let may_move = wanted.is_none();
+    if may_move
         && target.has_ledger()?
         && let Some(class) =
-            earlier_class::of_known_build(&file, &surroundings, &mut target.source().await?).await?
+            known_build::class(&file, &surroundings, &[&own], false, &mut target.source().await?).await?
     {
         surroundings.hardware.clone_from(&class);
         hardware = class;
@@ -131,7 +131,13 @@ pub(crate) async fn to_end(
         note!("imported {adopted} recorded profile results");
     }
     let (_, known) = peer.submit(build.clone(), arguments.priority).await?;
-    first_weights::check(&peer.view(id.clone()).await?)?;
+    let view = peer.view(id.clone()).await?;
+    first_weights::check(&view)?;
+    // The leader would move it too, but only after waiting for other workers.
+    if may_move && view.phase == BuildPhase::Running && !class_serves(&own, view.build.class()) {
+        peer.amend(id.clone(), Amendment::Hardware { class: own.clone() })
+            .await?;
+    }
     notes::leave_note(&build, &peer.needs().await?, target);
     note!(
         "{} build {id} in {}, on {own}",
@@ -147,11 +153,12 @@ pub(crate) async fn to_end(
 }
 
 /// Submits the spec to the target's running coordinators, and waits until the build ends. `hardware` is the class that the user has
-/// named, and `pools` are those that this process serves.
+/// named, `preferred` the one for a new build otherwise, and `pools` are those that this process serves.
 pub(crate) async fn on_group(
     file: &SpecFile,
     arguments: &BuildArgs,
-    mut hardware: Option<String>,
+    hardware: Option<String>,
+    mut preferred: Option<String>,
     pools: Option<&PoolsFile>,
     target: &Target,
 ) -> anyhow::Result<Box<BuildView>> {
@@ -161,19 +168,27 @@ pub(crate) async fn on_group(
         // A mistake in the spec must not wait for a place in the queue.
         file.spec
             .resolve(&spec_file::surroundings(file, dataset.clone(), "any".into())?)?;
-        let named = hardware.or(file.spec.profile.hardware.clone());
-        let class = pools::class(pools, named.clone(), target).await?;
-        hardware = if recorded.is_some() { named } else { Some(class) };
+        let named = hardware.clone().or(file.spec.profile.hardware.clone());
+        preferred = Some(pools::class(pools, named, target).await?);
     }
     let group = target.group().await?;
-    let (id, known) = submit(file, hardware, recorded, arguments.priority, &group, target).await?;
+    let (id, known) = submit(
+        file,
+        hardware,
+        preferred,
+        recorded,
+        arguments.priority,
+        &group,
+        target,
+    )
+    .await?;
     let mut source = Source::Running(group);
     let build = source.view(&id).await?.build;
     note!(
         "{} build {id} at {}, on {}",
         if known { "continuing" } else { "started" },
         target.place(),
-        imgcalc_program::printable(&build.hardware)
+        imgcalc_program::printable(build.class())
     );
     advise(&build, &dataset);
     let view = watched(&mut source, &id).await?;

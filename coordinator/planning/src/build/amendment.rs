@@ -3,6 +3,7 @@
 use super::Build;
 use crate::confirm::{Confirm, Goal};
 use crate::search::{Budget, PARALLEL_MAX};
+use crate::spec::check::is_class;
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
@@ -76,6 +77,9 @@ pub enum Amendment {
         /// Worded to follow "because".
         why: String,
     },
+    /// Measures the times that are still missing on another hardware class, together with those that they are compared with. What
+    /// the earlier times have decided stays.
+    Hardware { class: String },
 }
 
 impl Build {
@@ -105,6 +109,9 @@ impl Build {
                 Some("a refinement needs at least one format".into())
             }
             Amendment::Refine { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => None,
+            Amendment::Hardware { class } => {
+                (!is_class(class)).then(|| format!("{class:?} is not a hardware class"))
+            }
             Amendment::Withdraw { conversion, .. } => {
                 let exists = matches!(self.amendments.get(*conversion), Some(Amendment::Convert { .. }));
                 (!exists).then(|| {
@@ -189,6 +196,7 @@ impl Build {
             | Amendment::Convert { .. }
             | Amendment::Repeat { .. }
             | Amendment::Withdraw { .. }
+            | Amendment::Hardware { .. }
             | Amendment::Confirm(_) => None,
         })
     }
@@ -290,6 +298,7 @@ impl Build {
             | Amendment::Deploy { .. }
             | Amendment::Convert { .. }
             | Amendment::Columns { .. } => self.amendments.contains(amendment),
+            Amendment::Hardware { class } => self.class() == class && self.confirming_class() == class,
             Amendment::Withdraw { conversion, .. } => self.withdrawal(*conversion).is_some(),
             Amendment::Confirm(request) => {
                 // A refinement may lead to other finalists.
@@ -326,6 +335,7 @@ impl Amendment {
             Amendment::Deploy { format, train, .. } => E82cca72
                 .when(train.is_some())
                 .max(Input::Format(*format).release()),
+            Amendment::Hardware { .. } => Release::V0_4,
             Amendment::Convert { step, .. } if step.is_of_table() => Release::V0_4,
             Amendment::Repeat { .. } | Amendment::Convert { run: None, .. } => A55b8344,
             Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. } => V0_3,
@@ -370,6 +380,7 @@ impl std::fmt::Display for Amendment {
             }
             Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a {}", step.pass()),
             Amendment::Withdraw { why, .. } => write!(f, "the withdrawal of a conversion, because {why}"),
+            Amendment::Hardware { class } => write!(f, "times on {class}"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }
     }

@@ -33,6 +33,8 @@ pub struct TrainedLink {
 /// All findings of a build so far.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Findings {
+    /// The hardware class of the profiles; `None` if the build has none.
+    pub hardware: Option<String>,
     /// Access profiles by format.
     pub access: BTreeMap<Format, AccessProfile>,
     /// Execution profiles by input shape.
@@ -192,7 +194,7 @@ impl Findings {
         Answer {
             build: build.id(),
             dataset: build.dataset_name.clone(),
-            hardware: build.hardware.clone(),
+            hardware: self.hardware.clone().unwrap_or(build.class().into()),
             batch: build.batch,
             validation_images: build.images.validation,
             measure: build.scratch.measure,

@@ -309,6 +309,7 @@ impl Rounds<'_, '_> {
                 | Amendment::Repeat { .. }
                 | Amendment::Columns { .. }
                 | Amendment::Convert { .. }
+                | Amendment::Hardware { .. }
                 | Amendment::Withdraw { .. } => continue,
             };
             if formats.is_empty() {

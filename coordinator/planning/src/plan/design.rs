@@ -1,12 +1,12 @@
 //! The tasks of a design. All of them wait only for one of its two nets, except that a table is scored after it is learned.
 
 use super::draft::Draft;
-use super::{Stage, training};
+use super::{Stage, profile, training};
 use crate::confirm::field::{ordinary_files, rival_files};
 use crate::design::{Design, DesignFacts, Estimate, with_table};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{
-    AccessTask, Encoding, Files, Input, Outcome, ScoreTask, SharedNet, Storage, TableTask, Task, TaskId,
+    Encoding, Files, Input, Outcome, ScoreTask, SharedNet, Storage, TableTask, Task, TaskId,
 };
 
 /// Maximum number of validation images for the shared net's curve. It only shows progress, and the scores use them all.
@@ -159,13 +159,12 @@ impl<'d, 'a> Designing<'d, 'a> {
             return;
         }
         let build = self.draft.build;
-        let task = Task::ProfileAccess(AccessTask {
-            dataset: build.dataset,
-            formats: self.facts.tables.clone(),
-            representation: build.scratch.representation,
-            batch: build.batch,
-            hardware: build.hardware.clone(),
-        });
+        let task = |class: &str| profile::access(build, self.facts.tables.clone(), class);
+        let Some(class) = profile::class_with(self.draft, |class| vec![task(class)]) else {
+            self.facts.complete = false;
+            return;
+        };
+        let task = task(class);
         if let Some(Outcome::ProfileAccess { rows }) = self.outcome(task) {
             self.draft
                 .findings

@@ -105,6 +105,26 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// The hardware class on which some tasks that belong together are timed: that on which all of them have ended first, or else
+    /// `now`. So a build that has moved keeps what its earlier times have decided.
+    pub(super) fn class_for(&self, now: &'a str, tasks: impl Fn(&str) -> Vec<Task>) -> &'a str {
+        let ended_at = |class: &'a str| {
+            let order = |task: &Task| {
+                Some(
+                    self.results
+                        .ended(&self.results.id_of(task, &self.build.versions))?
+                        .order,
+                )
+            };
+            let last = tasks(class)
+                .iter()
+                .try_fold(0, |last, task| Some(order(task)?.max(last)))?;
+            Some((last, class))
+        };
+        let first = self.build.past_classes().into_iter().filter_map(ended_at).min();
+        first.map_or(now, |(_, class)| class)
+    }
+
     /// A training that has been planned.
     pub(super) fn training(&self, id: &TaskId) -> Option<&TrainTask> {
         if let Task::Train(task) = &self.planned[*self.index.get(id)?].task {

@@ -4,7 +4,7 @@
 use super::chain::Chain;
 use super::draft::Draft;
 use super::trial_format::{TrialFormat, trial_format};
-use super::{Ended, Stage, nothing_learned};
+use super::{Ended, Stage, nothing_learned, profile};
 use crate::build::Build;
 use crate::explore::{Findings, NetCandidate, NetSearchFacts, NetStatus};
 use crate::performance::is_better_than_guessing;
@@ -12,9 +12,7 @@ use crate::search::{CandidateFacts, Chosen, NetSearch, Spent};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
 use imgcalc_shared::profile::InferenceTime;
-use imgcalc_shared::task::{
-    ExecuteTask, Input, Outcome, ProxiesTask, Start, SupernetTask, Task, TaskId, TrainTask,
-};
+use imgcalc_shared::task::{Input, Outcome, ProxiesTask, Start, SupernetTask, Task, TaskId, TrainTask};
 use imgcalc_shared::training::Hyper;
 use std::collections::BTreeMap;
 
@@ -156,17 +154,23 @@ impl Candidates<'_, '_> {
     /// Plans the measurements. Returns whether all have finished.
     fn measure(&mut self) -> bool {
         let build = self.draft.build;
+        let tasks = |class: &str| {
+            let task =
+                |one: &NetCandidate| profile::execute(build, &one.net, build.shape(self.format), class);
+            self.candidates.iter().map(task).collect::<Vec<_>>()
+        };
+        let Some(class) = profile::class_with(self.draft, tasks) else {
+            return false;
+        };
+        let tasks = tasks(class);
+        // A budget may be a share of a time in the profile.
+        self.time_us = self
+            .search
+            .time
+            .and_then(|time| time.us(&self.draft.findings.references(build)));
         let access = self.draft.findings.access.get(&self.format).copied();
         let mut ended = true;
-        for at in 0..self.candidates.len() {
-            let task = Task::ProfileExecute(ExecuteTask {
-                net: self.candidates[at].net.clone(),
-                shape: build.shape(self.format),
-                classes: build.classes,
-                batch: build.batch,
-                hardware: build.hardware.clone(),
-                cpu_time: false,
-            });
+        for (at, task) in tasks.into_iter().enumerate() {
             let wanted = self.draft.want(task, Stage::Nets);
             if let (Some(Outcome::ProfileExecute(profile)), Some(access)) = (wanted.outcome, access) {
                 let time = InferenceTime::median(&access.batch, &profile.batch);

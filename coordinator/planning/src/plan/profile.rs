@@ -9,7 +9,7 @@ use crate::explore::{Findings, best_batch};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, by_family};
 use imgcalc_shared::task::{AccessTask, ExecuteTask, FilesTask, Outcome, StepsTask, Task};
-use imgcalc_shared::training::InputShape;
+use imgcalc_shared::training::{InputShape, Net};
 use std::collections::BTreeSet;
 
 /// Batch sizes that are measured when the batch size is chosen automatically.
@@ -21,45 +21,102 @@ const MISSING_MAX: usize = 3;
 /// Plans the stage and records the measurements so far in the findings.
 pub(super) fn plan(draft: &mut Draft) {
     let (build, feasible) = (draft.build, draft.feasible);
-    let access = by_family(feasible).into_values().map(|formats| {
-        Task::ProfileAccess(AccessTask {
-            dataset: build.dataset,
-            formats,
-            representation: build.scratch.representation,
-            batch: build.batch,
-            hardware: build.hardware.clone(),
-        })
-    });
-    let execute = shapes(build, feasible).into_iter().map(|shape| {
-        Task::ProfileExecute(ExecuteTask {
-            net: build.net.clone(),
-            shape,
-            classes: build.classes,
-            batch: build.batch,
-            hardware: build.hardware.clone(),
-            cpu_time: false,
-        })
-    });
-    let files = build.baselines.iter().map(|&files| {
+    let class = draft.class_for(build.class(), |class| tasks(build, feasible, class));
+    draft.findings.hardware = Some(class.into());
+    for task in tasks(build, feasible, class) {
+        want(draft, task);
+    }
+}
+
+/// The class for later tasks whose times are compared with the profile's. If the build has moved before they have ended, the profile
+/// is measured there too, and replaces the earlier one from this point of the plan on. `None` until then.
+pub(super) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<Task>) -> Option<&'a str> {
+    let (build, feasible) = (draft.build, draft.feasible);
+    let tables = draft.findings.design.as_ref().map(|design| design.tables.clone());
+    let again = |class: &str| {
+        let of_tables = tables
+            .iter()
+            .filter(|all| !all.is_empty())
+            .map(|all| access(build, all.clone(), class));
+        // The batch size of the trainings stays.
+        let all = tasks(build, feasible, class)
+            .into_iter()
+            .filter(|task| !matches!(task, Task::ProfileTraining(_)));
+        all.chain(of_tables).collect::<Vec<_>>()
+    };
+    let class = draft.class_for(build.class(), |class| [again(class), later(class)].concat());
+    if draft.findings.hardware.as_deref() != Some(class) {
+        let tasks = again(class);
+        let open = tasks
+            .iter()
+            .filter(|&task| !draft.want(task.clone(), Stage::Profile).has_ended());
+        if open.count() > 0 {
+            return None;
+        }
+        let findings = &mut draft.findings;
+        findings.hardware = Some(class.into());
+        findings.access.clear();
+        findings.execute.clear();
+        findings.files.clear();
+        tasks.into_iter().for_each(|task| want(draft, task));
+    }
+    Some(class)
+}
+
+pub(super) fn access(build: &Build, formats: Vec<Format>, class: &str) -> Task {
+    Task::ProfileAccess(AccessTask {
+        dataset: build.dataset,
+        formats,
+        representation: build.scratch.representation,
+        batch: build.batch,
+        hardware: class.into(),
+    })
+}
+
+pub(super) fn execute(build: &Build, net: &Net, shape: InputShape, class: &str) -> Task {
+    Task::ProfileExecute(ExecuteTask {
+        net: net.clone(),
+        shape,
+        classes: build.classes,
+        batch: build.batch,
+        hardware: class.into(),
+        cpu_time: false,
+    })
+}
+
+fn tasks(build: &Build, feasible: &[Format], class: &str) -> Vec<Task> {
+    let of_formats = by_family(feasible)
+        .into_values()
+        .map(|formats| access(build, formats, class));
+    let of_shapes = shapes(build, feasible)
+        .into_iter()
+        .map(|shape| execute(build, &build.net, shape, class));
+    let of_files = build.baselines.iter().map(|&files| {
         Task::ProfileFiles(FilesTask {
             dataset: build.dataset,
             files,
             batch: build.batch,
-            hardware: build.hardware.clone(),
+            hardware: class.into(),
         })
     });
-    for task in access.chain(execute).chain(steps(build, feasible)).chain(files) {
-        let wanted = draft.want(task.clone(), Stage::Profile);
-        match wanted.outcome {
-            Some(outcome) => record(outcome, &task, &mut draft.findings),
-            None if wanted.has_ended() => draft.findings.missing.push(task.to_string()),
-            None => {}
-        }
+    of_formats
+        .chain(of_shapes)
+        .chain(steps(build, feasible, class))
+        .chain(of_files)
+        .collect()
+}
+
+fn want(draft: &mut Draft, task: Task) {
+    let wanted = draft.want(task.clone(), Stage::Profile);
+    match wanted.outcome {
+        Some(outcome) => record(outcome, &task, &mut draft.findings),
+        None if wanted.has_ended() => draft.findings.missing.push(task.to_string()),
+        None => {}
     }
 }
 
 /// If the batch size is chosen automatically: measures training steps on the largest input shape of the space.
-fn steps(build: &Build, feasible: &[Format]) -> Option<Task> {
+fn steps(build: &Build, feasible: &[Format], class: &str) -> Option<Task> {
     let shapes = feasible.iter().map(|&format| build.shape(format));
     let shape = shapes.max_by_key(|shape| (shape.values(), *shape))?;
     let batches = BATCHES.into_iter();
@@ -75,7 +132,7 @@ fn steps(build: &Build, feasible: &[Format]) -> Option<Task> {
             precision: build.scratch.precision,
             batches,
             threads: build.threads,
-            hardware: build.hardware.clone(),
+            hardware: class.into(),
             cpu_time: false,
         })
     })

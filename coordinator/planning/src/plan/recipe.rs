@@ -10,7 +10,7 @@ use crate::confirm::recipe::{Recipe, Recipes};
 use crate::explore::SearchFacts;
 use crate::search::at_point;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{ExecuteTask, Input, Outcome, Start, Task, TrainTask};
+use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
 
 /// Plans the comparison, and returns whether it has ended. The searches must have ended.
@@ -104,15 +104,17 @@ fn lack(draft: &mut Draft, format: Format) {
 /// Times a found net on all shapes, so that a deployment can meet any budget with it.
 fn measure(draft: &mut Draft, net: &Net) {
     let build = draft.build;
-    for shape in profile::format_shapes(build, draft.feasible) {
-        let task = Task::ProfileExecute(ExecuteTask {
-            net: net.clone(),
-            shape,
-            classes: build.classes,
-            batch: build.batch,
-            hardware: build.hardware.clone(),
-            cpu_time: false,
-        });
+    let shapes = profile::format_shapes(build, draft.feasible);
+    let tasks = |class: &str| {
+        shapes
+            .iter()
+            .map(|&shape| profile::execute(build, net, shape, class))
+            .collect()
+    };
+    let Some(class) = profile::class_with(draft, tasks) else {
+        return;
+    };
+    for (&shape, task) in shapes.iter().zip(tasks(class)) {
         let wanted = draft.want(task.clone(), Stage::Confirm);
         if let Some(Outcome::ProfileExecute(profile)) = wanted.outcome {
             draft.findings.execute_found.insert(shape, *profile);

@@ -1,5 +1,6 @@
 //! Tests the plan with results in any order and with failures.
 
+mod classes;
 mod confirm;
 mod deploy;
 mod design;

@@ -58,14 +58,18 @@ fn profile(spec: &Spec) -> Result<(), FieldError> {
     }
     if let Some(hardware) = &spec.profile.hardware {
         let allowed = "must be a hardware class as printed by `imgcalc-worker hardware`";
-        let holds = hardware.len() <= 200 && is_class(hardware);
-        ensure(holds, "profile.hardware", format!("{hardware:?}"), allowed)?;
+        ensure(
+            is_class(hardware),
+            "profile.hardware",
+            format!("{hardware:?}"),
+            allowed,
+        )?;
     }
     Ok(())
 }
 
-fn is_class(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic())
+pub(crate) fn is_class(text: &str) -> bool {
+    (1..=200).contains(&text.len()) && text.chars().all(|c| c.is_ascii_graphic())
 }
 
 #[cfg(test)]

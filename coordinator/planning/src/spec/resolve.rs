@@ -271,6 +271,7 @@ impl Spec {
             spaces: self.answer.spaces.clone(),
             confirm: None,
             table: None,
+            is_pinned: false,
             amendments: Vec::new(),
             versions: BuildVersions::new(Versions::current().clone()),
             width: Some(Width {

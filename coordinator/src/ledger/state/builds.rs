@@ -65,6 +65,7 @@ impl State {
         state.priority = priority;
         // The data may have moved: the base is not part of a build's identity.
         state.build.base = build.base.clone();
+        state.build.is_pinned = build.is_pinned;
         Effect::Submitted { build: id, known }
     }
 

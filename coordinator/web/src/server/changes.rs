@@ -80,7 +80,8 @@ async fn start(State(gateway): State<Arc<Gateway>>, Query(how): Query<Start>, te
     } = how;
     let file = spec::parse(&text, folder).map_err(|error| problem(error, &text))?;
     let group = group(&gateway).await?;
-    let submission = async move { submit(&file, hardware, None, priority, &group, &gateway.target).await };
+    let submission =
+        async move { submit(&file, hardware, None, None, priority, &group, &gateway.target).await };
     // Runs as a separate task, because it may wait hours for a worker and the page may be closed in the meantime.
     let submitted = tokio::spawn(submission).await?;
     let (build, known) = submitted.map_err(|error| problem(error, &text))?;

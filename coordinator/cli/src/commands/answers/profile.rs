@@ -31,10 +31,12 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let Verb::Export { build, out } = arguments.verb;
     let view = target.view(build.as_deref()).await?;
     let plan = view.plan();
+    // A build that has moved may have two.
+    let class = plan.findings.hardware.as_deref();
     let profiles = plan
         .tasks
         .iter()
-        .filter(|planned| planned.stage == Stage::Profile);
+        .filter(|planned| planned.stage == Stage::Profile && planned.task.hardware() == class);
     let records: Vec<Record> = profiles
         .filter_map(|planned| {
             let outcome = view.results.outcome(&planned.id)?.clone();
@@ -50,7 +52,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     note!(
         "wrote {} profile results for {} to {}",
         records.len(),
-        printable(&view.build.hardware),
+        printable(class.unwrap_or_default()),
         out.display()
     );
     Ok(())

@@ -30,7 +30,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             let file = spec_file::read(&build.spec)?;
             let fleet = block_in_place(|| Fleet::prepare(&pools, &file.base, &[], &what, target))?;
             fleet
-                .serve(None, on_group(&file, build, None, Some(&pools), target))
+                .serve(None, on_group(&file, build, None, None, Some(&pools), target))
                 .await?
         }
         None => to_end(build, &what, &target.here()).await?,

@@ -117,7 +117,7 @@ pub(crate) struct Args {
     /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
     #[arg(long, value_name = "FILE", conflicts_with = "workers")]
     pools: Option<PathBuf>,
-    /// With --to or --pools, the hardware class to measure times on [default: the group's only one, or that of the first pool].
+    /// With --to or --pools, the hardware class to measure times on [default: the group's commonest, or that of the first pool].
     #[arg(long, value_name = "CLASS")]
     hardware: Option<String>,
     #[arg(skip)]
@@ -207,7 +207,15 @@ impl Args {
             to_end(&build, &self.what(), target).await?
         } else {
             let file = spec_file::read(&build.spec)?;
-            on_group(&file, &build, self.hardware.clone(), self.site.pools(), target).await?
+            on_group(
+                &file,
+                &build,
+                self.hardware.clone(),
+                self.site.class(),
+                self.site.pools(),
+                target,
+            )
+            .await?
         };
         if let Some(why) = imgcalc_client::status::refusal(&view.phase) {
             anyhow::bail!("the build cannot be done: {why}");

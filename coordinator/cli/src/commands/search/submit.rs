@@ -18,7 +18,7 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     priority: i32,
     /// Hardware class to profile on [default: the one in the spec, or else that of the recorded profile, or else
-    /// the class of the workers and pools if they all share one].
+    /// the commonest of the workers and pools]. A build waits for a class that is named.
     #[arg(long)]
     hardware: Option<String>,
     /// Use a profile recorded with `imgcalc profile export` instead of measuring.
@@ -41,6 +41,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let (id, known) = submit(
         &file,
         arguments.hardware,
+        None,
         recorded,
         arguments.priority,
         &group,

@@ -9,7 +9,9 @@ use std::path::Path;
 pub(crate) fn read(path: &Path) -> anyhow::Result<PoolsFile> {
     let name = || path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(name)?;
-    parse(&text).with_context(name)
+    let mut file = parse(&text).with_context(name)?;
+    file.resolve(path.parent().unwrap_or(path));
+    Ok(file)
 }
 
 fn parse(text: &str) -> anyhow::Result<PoolsFile> {

@@ -59,7 +59,7 @@ impl Confirming<'_, '_> {
             net: self.draft.net(),
             representation: build.scratch.representation,
             batch: build.batch,
-            hardware: request.hardware.clone(),
+            hardware: build.confirming_class().into(),
         });
         let Outcome::ProfileAlternating { rows: times } = self.outcome(None, timing)? else {
             return Err(Pending::Waits);
@@ -162,7 +162,7 @@ impl Confirming<'_, '_> {
             epochs: build.confirm_epochs(),
             shared_epochs: build.design.as_ref().map(|_| build.scratch.epochs),
             train_images: build.images.train,
-            hardware: request.hardware.clone(),
+            hardware: build.confirming_class().into(),
             size: build.size,
             batch: build.batch,
             cores: request.cores,

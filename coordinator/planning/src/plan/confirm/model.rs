@@ -72,7 +72,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     let storages = [&[Storage::Files(Files::Source)], &finalists[..]].concat();
     let step = ModelStep::Time {
         storages,
-        hardware: request.hardware.clone(),
+        hardware: runner.class().into(),
     };
     let (_, Outcome::ProfileAlternating { rows: times }) = runner.outcome(
         &setup.model,

@@ -9,6 +9,7 @@ use imgcalc_cluster::scale::{PoolSpec, PoolsFile};
 use imgcalc_coordinator::view::Overview;
 use imgcalc_data::Base;
 use imgcalc_program::{arguments, note, printable};
+use imgcalc_shared::profile::commonest_class;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::block_in_place;
@@ -24,6 +25,8 @@ pub(super) enum Site {
     Here,
     Group {
         threads: Option<u16>,
+        /// The hardware class for a new build.
+        class: Option<String>,
     },
     Pools(PoolsFile),
 }
@@ -40,11 +43,18 @@ impl Site {
         }
     }
 
+    pub(super) fn class(&self) -> Option<String> {
+        match self {
+            Site::Group { class, .. } => class.clone(),
+            Site::Here | Site::Pools(_) => None,
+        }
+    }
+
     /// The threads of a worker elsewhere. They are part of a build's id, which must not depend on the client's machine.
     pub(super) fn threads(&self) -> Option<u16> {
         let threads = match self {
             Site::Here => None,
-            Site::Group { threads } => *threads,
+            Site::Group { threads, .. } => *threads,
             Site::Pools(file) => file.pool.first().map(|pool| pool.threads),
         };
         threads.map(|threads| threads.min(THREADS_MAX))
@@ -100,19 +110,30 @@ impl Args {
             format!("the images must go to the workers' base {}, which this machine cannot reach; run this command where it can", printable(&base))
         })?;
         offers.retain(|offer| offer.base.as_ref().is_none_or(|own| *own == base));
-        if self.hardware.is_none() {
-            let classes = Vec::from_iter(BTreeSet::from_iter(
-                offers.iter().filter_map(|offer| offer.class.as_deref()),
-            ));
-            ensure!(
-                classes.len() < 2 || self.spec_only,
-                "the workers have several hardware classes: {}; choose one with --hardware",
-                printable(classes.join(", "))
-            );
-            self.hardware = classes.first().map(|class| class.to_string());
-        }
-        let threads = self
+        let classes: Vec<&str> = offers.iter().filter_map(|offer| offer.class.as_deref()).collect();
+        // The threads are part of the spec, which must not change with the workers that happen to be there.
+        ensure!(
+            classes
+                .windows(2)
+                .all(|two| threads_of(two[0]) == threads_of(two[1]))
+                || self.hardware.is_some()
+                || self.spec_only,
+            "the workers differ in their threads: {}; choose a class with --hardware",
+            printable(
+                classes
+                    .iter()
+                    .copied()
+                    .collect::<BTreeSet<_>>()
+                    .into_iter()
+                    .collect::<Vec<_>>()
+                    .join(", ")
+            )
+        );
+        let class = self
             .hardware
+            .clone()
+            .or(commonest_class(classes).map(String::from));
+        let threads = class
             .as_deref()
             .and_then(threads_of)
             .or(offers.iter().find_map(|offer| offer.threads));
@@ -121,7 +142,7 @@ impl Args {
             note!("--workers only goes into the spec; the group has its own");
         }
         self.base = Some(base);
-        self.site = Site::Group { threads };
+        self.site = Site::Group { threads, class };
         Ok(())
     }
 

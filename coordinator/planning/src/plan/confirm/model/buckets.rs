@@ -77,16 +77,22 @@ pub(super) fn search(runner: &mut Runner, faster: &Faster) -> Result<Trials, Pen
 /// The times for an image in inference, and in training.
 fn profile(runner: &mut Runner, faster: &Faster, student: &Student) -> Result<[Timing; 2], Pending> {
     let build = runner.confirming.draft.build;
-    let execute = Task::ProfileExecute(ExecuteTask {
-        net: student.net.clone(),
-        shape: build.shape(flat(runner.setup, student.keep, FACTOR)?),
-        classes: runner.setup.width,
-        batch: BATCH,
-        hardware: build.hardware.clone(),
-        cpu_time: false,
-    });
-    let ((_, Outcome::ProfileExecute(execute)), step) =
-        both(runner.want(execute), students::step_time(runner, faster, student))?
+    let setup = runner.setup;
+    let shape = build.shape(flat(setup, student.keep, FACTOR)?);
+    let execute = |class: &str| {
+        Task::ProfileExecute(ExecuteTask {
+            net: student.net.clone(),
+            shape,
+            classes: setup.width,
+            batch: BATCH,
+            hardware: class.into(),
+            cpu_time: false,
+        })
+    };
+    let (Outcome::ProfileExecute(execute), step) = both(
+        runner.steering_time(execute),
+        students::step_time(runner, faster, student),
+    )?
     else {
         return Err(Pending::Waits);
     };

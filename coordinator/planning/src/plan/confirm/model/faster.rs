@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{
-    BatchTimes, CascadeStep, Conditions, FasterStep, LastStep, Outcome, StepCost, StepTime,
+    BatchTimes, CascadeStep, Conditions, FasterStep, LastStep, ModelStep, Outcome, StepCost, StepTime,
 };
 
 use super::super::{Pending, all, both};
@@ -74,7 +74,7 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
             .iter()
             .map(|(last, _)| CascadeStep::Last(last.clone(), None)),
     );
-    let costs = price(runner, faster, timed.collect(), converted, TIMED);
+    let costs = price(runner, Purpose::Choice, faster, timed.collect(), converted, TIMED);
     let (mut choosing, (mut costs, conditions)) = both(choosing, costs)?;
     let of_variants = costs.split_off(students.len());
     let usage = Usage {
@@ -159,30 +159,56 @@ fn try_each_once<'a>(
     Ok(places.into_iter().map(|place| runs[place].clone()).collect())
 }
 
+/// What prices are for. That matters only to a build that has moved to another hardware class.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose {
+    /// Which students learn on. New prices could start other trainings, so the first ones stay.
+    Search,
+    /// Which steps are chosen. They are priced on the class that times the result.
+    Choice,
+}
+
 /// The students come first, and then the model as it is.
 pub(super) fn price(
     runner: &mut Runner,
+    purpose: Purpose,
     faster: &Faster,
     steps: Vec<CascadeStep>,
     format: Option<Format>,
     images: u32,
 ) -> Result<(Vec<StepCost>, Conditions), Pending> {
     let students = steps.iter().filter_map(CascadeStep::student).count();
-    let hardware = runner.confirming.request.hardware.clone();
-    let step = if faster.is_measured {
-        FasterStep::Price {
-            steps,
-            format,
-            hardware,
-        }
-    } else {
-        FasterStep::Time {
-            steps,
-            format,
-            hardware,
+    let step = |class: &str| {
+        let steps = steps.clone();
+        let hardware = class.into();
+        if faster.is_measured {
+            FasterStep::Price {
+                steps,
+                format,
+                hardware,
+            }
+        } else {
+            FasterStep::Time {
+                steps,
+                format,
+                hardware,
+            }
         }
     };
-    match runner.for_speed(step, 0..images.min(runner.setup.first_tested))? {
+    let images = 0..images.min(runner.setup.first_tested);
+    let class = match purpose {
+        Purpose::Choice => runner.class(),
+        Purpose::Search => runner.confirming.draft.class_for(runner.class(), |class| {
+            let step = ModelStep::Faster(step(class));
+            vec![runner.task(
+                &runner.setup.model.like_formats(),
+                step,
+                images.clone(),
+                Vec::new(),
+            )]
+        }),
+    };
+    match runner.for_speed(step(class), images)? {
         Outcome::StepCosts { rows, conditions } => Ok((rows.clone(), *conditions)),
         Outcome::StepTimes { rows } => {
             let cost = |(at, time): (usize, &StepTime)| {

@@ -31,7 +31,7 @@ pub(super) fn measure(
             cascade: best.cascade.clone().into(),
             at_once: at_once as u32,
             converted: path == Path::Converted,
-            hardware: runner.confirming.request.hardware.clone(),
+            hardware: runner.class().into(),
         };
         let Outcome::Measured(times) = runner.for_speed(step, typical.images.clone())? else {
             return Err(Pending::Waits);

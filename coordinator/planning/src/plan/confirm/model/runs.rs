@@ -59,16 +59,26 @@ impl<'a> Runner<'_, '_, 'a> {
         step: ModelStep,
         images: Range<u32>,
     ) -> Result<(TaskId, &'a Outcome), Pending> {
+        let recorded = self.recorded(&step, &images)?;
+        self.want(self.task(model, step, images, recorded))
+    }
+
+    pub(super) fn task(
+        &self,
+        model: &Model,
+        step: ModelStep,
+        images: Range<u32>,
+        recorded: Vec<ObjectRef>,
+    ) -> Task {
         let build = self.confirming.draft.build;
-        let task = Task::Model(ModelTask {
-            recorded: self.recorded(&step, &images)?,
+        Task::Model(ModelTask {
+            recorded,
             dataset: build.dataset,
             model: model.clone().into(),
             gallery: build.gallery_images(),
             images,
             step,
-        });
-        self.want(task)
+        })
     }
 
     /// See [`ModelTask::recorded`]. Only the images for choosing are recorded, because the others are needed once.
@@ -116,6 +126,18 @@ impl<'a> Runner<'_, '_, 'a> {
             return Err(Pending::Missing(format!("the task “{task}”")));
         }
         Ok((wanted.id, wanted.outcome.ok_or(Pending::Waits)?))
+    }
+
+    /// The hardware class of the times that are shown.
+    pub(super) fn class(&self) -> &'a str {
+        self.confirming.draft.build.confirming_class()
+    }
+
+    /// Times that steer the search stay those of the class that has measured them first.
+    pub(super) fn steering_time(&mut self, task: impl Fn(&str) -> Task) -> Result<&'a Outcome, Pending> {
+        let draft = &self.confirming.draft;
+        let class = draft.class_for(draft.build.class(), |class| vec![task(class)]);
+        Ok(self.want(task(class))?.1)
     }
 
     pub(super) fn for_speed(&mut self, step: FasterStep, images: Range<u32>) -> Result<&'a Outcome, Pending> {

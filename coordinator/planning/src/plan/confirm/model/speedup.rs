@@ -149,7 +149,7 @@ pub(super) fn of(
             .collect(),
         variants: steps.variants[1..].into(),
         left_out: steps.trials.left_out.clone(),
-        hardware: request.hardware.clone(),
+        hardware: runner.class().into(),
         assumed: setup.assumed.clone(),
         unread: setup.unread.clone(),
         // Objects of the same classes can still be in other places.

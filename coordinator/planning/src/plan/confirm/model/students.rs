@@ -115,17 +115,21 @@ fn teach(runner: &mut Runner, step: &FasterStep, images: Range<u32>) -> Result<V
 /// For an image in training.
 pub(super) fn step_time(runner: &mut Runner, faster: &Faster, student: &Student) -> Result<Timing, Pending> {
     let build = runner.confirming.draft.build;
-    let steps = Task::ProfileTraining(StepsTask {
-        net: student.net.clone(),
-        shape: build.shape(flat(runner.setup, student.keep, FACTOR)?),
-        classes: runner.setup.student_outputs().into(),
-        precision: Precision::F32,
-        batches: vec![batch(runner.setup, student)],
-        threads: build.threads,
-        hardware: build.hardware.clone(),
-        cpu_time: faster.is_measured,
-    });
-    let (_, Outcome::ProfileTraining { rows }) = runner.want(steps)? else {
+    let setup = runner.setup;
+    let shape = build.shape(flat(setup, student.keep, FACTOR)?);
+    let steps = |class: &str| {
+        Task::ProfileTraining(StepsTask {
+            net: student.net.clone(),
+            shape,
+            classes: setup.student_outputs().into(),
+            precision: Precision::F32,
+            batches: vec![batch(setup, student)],
+            threads: build.threads,
+            hardware: class.into(),
+            cpu_time: faster.is_measured,
+        })
+    };
+    let Outcome::ProfileTraining { rows } = runner.steering_time(steps)? else {
         return Err(Pending::Waits);
     };
     Ok(rows[0].step)

@@ -6,7 +6,7 @@ use imgcalc_shared::task::{CascadeStep, LastStep, Start, StepCost};
 
 use super::super::super::{Pending, all, both};
 use super::super::commonest;
-use super::super::faster::{FACTORS, price};
+use super::super::faster::{FACTORS, Purpose, price};
 use super::super::runs::Run;
 use super::super::speedup::CHANGES_PER_LOSS;
 use super::super::students::{self, FACTOR, Trial, Trials, flat, optional};
@@ -61,7 +61,14 @@ impl Search<'_, '_, '_, '_> {
                 .iter()
                 .cloned()
                 .chain([CascadeStep::Last(LastStep::default(), None)]);
-            price(self.runner, self.faster, steps.collect(), None, TIMED)
+            price(
+                self.runner,
+                Purpose::Search,
+                self.faster,
+                steps.collect(),
+                None,
+                TIMED,
+            )
         });
         let (runs, timed) = both(
             self.runner.try_steps(steps, self.judged.clone()),

@@ -1,0 +1,136 @@
+//! A build that loses its hardware class at any moment ends on another, and trains nothing again.
+
+use super::super::testing::{after_a_minute, build, outcome, over_nets};
+use super::super::{Plan, Planned, Readiness, Stage, plan};
+use super::model::resolved;
+use crate::build::{Amendment, Build};
+use crate::search::NetAlgorithm;
+use imgcalc_shared::task::{FasterStep, ModelStep, ModelTask, Outcome, Task};
+use std::collections::{BTreeMap, BTreeSet};
+
+const OTHER: &str = "cpu-other";
+
+/// On the other class, what was fast is slow, and students learn at a third of the speed.
+fn made_up(task: &Task) -> Option<Outcome> {
+    let mut found = if matches!(task, Task::Model(_)) {
+        super::faster::made_up(task)?
+    } else {
+        outcome(task)
+    };
+    match (task.hardware() == Some(OTHER), &mut found) {
+        (true, Outcome::ProfileExecute(profile)) => {
+            profile.batch.median_us = 1e4 / profile.batch.median_us;
+            profile.batch.p95_us = profile.batch.median_us;
+        }
+        (true, Outcome::ProfileTraining { rows }) => rows[0].step.median_us *= 3.0,
+        _ => {}
+    }
+    Some(found)
+}
+
+/// Only so many timings run on the first class. As the leader does, it moves the build when another one is ready. Returns the last
+/// plan, after checking that this has all trainings that were ever done; `None` if the build has not moved.
+fn moved_after(mut build: Build, mut timings: usize) -> Option<Plan> {
+    let mut results = BTreeMap::new();
+    let mut trained = BTreeSet::new();
+    loop {
+        let derived = plan(&build, &results);
+        let Some(next) = derived.tasks.iter().find(|one| one.status == Readiness::Ready) else {
+            let planned: BTreeSet<_> = derived.tasks.iter().map(|one| one.id).collect();
+            assert!(derived.complete && trained.is_subset(&planned));
+            // A client sees only the results of the plan's tasks.
+            results.retain(|id, _| planned.contains(id));
+            assert_eq!(plan(&build, &results), derived);
+            return build.moves().next().is_some().then_some(derived);
+        };
+        if next.task.hardware().is_some_and(|class| class != OTHER) {
+            if timings == 0 {
+                assert!(
+                    build.amend(&Amendment::Hardware { class: OTHER.into() }),
+                    "{}",
+                    next.task
+                );
+                continue;
+            }
+            timings -= 1;
+        }
+        trained.extend(matches!(next.task, Task::Train(_)).then_some(next.id));
+        let ended = after_a_minute(&build.id(), results.len() as u64, made_up(&next.task));
+        results.insert(next.id, ended);
+    }
+}
+
+/// The plans after a move at every so many timings.
+fn moves(build: &Build, every: usize) -> Vec<Plan> {
+    (0..)
+        .step_by(every)
+        .map_while(|timings| moved_after(build.clone(), timings))
+        .collect()
+}
+
+fn classes(plan: &Plan, is_wanted: impl Fn(&Planned) -> bool) -> BTreeSet<&str> {
+    let tasks = plan.tasks.iter().filter(|one| is_wanted(one));
+    tasks.filter_map(|one| one.task.hardware()).collect()
+}
+
+#[test]
+fn an_unfinished_profile_is_measured_again_as_a_whole() {
+    let plans = moves(&build(), 3);
+    assert!(plans.len() > 2);
+    for plan in plans {
+        assert_eq!(classes(&plan, |_| true), [OTHER].into());
+        assert_eq!(plan.answer(&build()).hardware, OTHER);
+    }
+}
+
+#[test]
+fn nets_are_compared_with_a_profile_of_their_own_class_and_the_chain_stays() {
+    let build = over_nets(NetAlgorithm::Random {});
+    let plan = moves(&build, 9).pop().unwrap();
+    assert_eq!(
+        classes(&plan, |one| one.stage == Stage::Profile),
+        ["cpu", OTHER].into()
+    );
+    assert_eq!(classes(&plan, |one| one.stage == Stage::Nets), [OTHER].into());
+    assert_eq!(plan.answer(&build).hardware, OTHER);
+}
+
+#[test]
+fn a_design_times_its_tables_beside_a_profile_and_its_finalists_alone() {
+    let build = super::design::confirmed();
+    let whole = plan(&build, &BTreeMap::new()).progress(Stage::Profile).1;
+    for (timings, of_profile) in [(whole, OTHER), (whole + 1, "cpu")] {
+        let plan = moved_after(build.clone(), timings).unwrap();
+        assert_eq!(plan.answer(&build).hardware, of_profile);
+        assert_eq!(
+            classes(&plan, |one| one.stage == Stage::Design),
+            [of_profile].into()
+        );
+        assert_eq!(plan.findings.confirmation.unwrap().hardware, OTHER);
+    }
+}
+
+#[test]
+fn students_keep_their_epochs_and_the_result_is_timed_on_one_class() {
+    let build = resolved(
+        "[faster]\nplain = [[4, 4], [5, 8]]\nepochs = 10000\nseconds = 2",
+        1600,
+        &["x"],
+    )
+    .unwrap();
+    let plans = moves(&build, 1);
+    assert!(plans.len() > 4);
+    for plan in plans {
+        let is_result = |one: &Planned| {
+            matches!(
+                one.task,
+                Task::Model(ModelTask {
+                    step: ModelStep::Faster(FasterStep::Measure { .. }),
+                    ..
+                })
+            )
+        };
+        assert_eq!(classes(&plan, is_result), [OTHER].into());
+        assert_eq!(plan.findings.faster.unwrap().hardware, OTHER);
+    }
+}
