@@ -8,7 +8,7 @@ GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 	lint python-release bench-accuracy clean-demo simulate simulate-days dataset-sequences
 
 help:
-	@echo "make demo            set up, build, and make a Fashion-MNIST classifier faster and its images smaller, in $(DEMO)"
+	@echo "make demo            set up, build, and make a Fashion-MNIST classifier faster, its images smaller, and a table, in $(DEMO)"
 	@echo "make build           set up and build the programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
@@ -46,17 +46,22 @@ wheel:
 wasm:
 	@shared/bindings/wasm/build.sh target/wasm
 
-# The demo trains a classifier, makes it faster, and then shrinks images that it has not seen. The import is for docs/examples.
+# The demo trains a classifier, makes it faster, shrinks images that it has not seen, and answers a folder. The import is for docs/examples.
 CLASSES := --classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
 IMGCALC := target/release/imgcalc --data-dir $(DEMO)
 demo: build set-up-fashion-mnist
 	$(IMGCALC) data import .deps/fashion-mnist $(CLASSES) --base $(DEMO)/base --name fashion-mnist --size 32
 	$(IMGCALC) find .deps/fashion-mnist $(CLASSES) --name faster --faster --limit 5000 \
-		--net '{"name": "small_resnet", "width": 16, "blocks": [1, 1, 1]}' --epochs 6 --student none --student-time 12s >$(DEMO)/faster.txt
+		--net '{"name": "small_resnet", "width": 16, "blocks": [1, 1, 1]}' --epochs 6 --student none --student-time 10s >$(DEMO)/faster.txt
 	mkdir -p $(DEMO)/unseen
 	for part in images-idx3 labels-idx1; do cp .deps/fashion-mnist/t10k-$$part-ubyte.gz $(DEMO)/unseen/train-$$part-ubyte.gz; done
-	$(IMGCALC) find $(DEMO)/unseen $(CLASSES) --name fashion-mnist --model "$$(ls -t $(DEMO)/models/*.onnx | head -n 1)" >$(DEMO)/smaller.txt
-	@for answer in faster smaller; do printf '\n== %s ==\n' $$answer; cat $(DEMO)/$$answer.txt; done
+	$(IMGCALC) find $(DEMO)/unseen $(CLASSES) --name fashion-mnist --limit 4000 --model "$$(ls -t $(DEMO)/models/*.onnx | head -n 1)" >$(DEMO)/smaller.txt
+	rm -rf $(DEMO)/images $(DEMO)/answers.csv $(DEMO)/.answers.csv.imgcalc
+	$(IMGCALC) data export faster-reference --base $(DEMO)/base --out $(DEMO)/images
+	$(IMGCALC) deploy faster --out $(DEMO)/faster.onnx
+	$(IMGCALC) predict $(DEMO)/images/test --model $(DEMO)/faster.onnx --out $(DEMO)/answers.csv >$(DEMO)/table.txt
+	@for answer in faster smaller table; do printf '\n== %s ==\n' $$answer; cat $(DEMO)/$$answer.txt; done
+	@printf '\n== every 500th row of %s ==\n' $(DEMO)/answers.csv; awk 'NR % 500 == 1' $(DEMO)/answers.csv
 
 # Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
 build-tests: setup-test
