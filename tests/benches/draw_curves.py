@@ -1,6 +1,7 @@
 """Draws the results of `curves.py` to docs/benchmarks/curves.svg, and publishes their table."""
 
 import json
+import re
 from pathlib import Path
 
 from matplotlib import pyplot, ticker
@@ -28,4 +29,8 @@ names = {"flat": "a flat factor", "avif444": "AVIF, 4:4:4", "avif": "AVIF, 4:2:0
 cell = "{equal[ratio]:.2f} ({ratio_interval[0]:.2f} to {ratio_interval[1]:.2f})".format_map
 rows = [[title, *(cell(one[name]) for one in found)] for name, title in names.items()]
 table = {"title": "The learned format's bytes ÷ those of each row, with 95 % intervals", "head": [file.stem for file in files], "rows": rows}
-publish("bytes", "Results", "tests/benches/curves.py", table, " and ".join(sorted({one["made"] for one in found})))
+datasets = {}
+for file, one in zip(files, found, strict=True):
+    datasets.setdefault(re.search(r"commit \w+", one["made"])[0], []).append(file.stem)
+made = "; ".join(f"{commit} for {' and '.join(stems)}" for commit, stems in datasets.items())
+publish("bytes", "Results", "tests/benches/curves.py", table, made)

@@ -125,9 +125,6 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
         rows = [Row("the model, Pillow", model, files)]
         if given.int8:
             rows.append(Row("the model in int8, Pillow", Plain(given.int8, package, files[-WARM_UP:]), files))
-        if given.earlier:
-            version, program, earlier = given.earlier
-            rows.append(Row(f"with the students of {version}, its host", hosts.enter_context(serving(program, earlier)), files))
         rows.append(Row("with students, predictor", Predicted(given.package, CHUNK), files))
         if not given.brief:
             rows.append(Row("with students, predictor, single images", Predicted(given.package, 1), files))
@@ -138,7 +135,7 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
             rows.append(Row("with students on converted files, host", served(given.package), converted))
         if given.drop_in:
             rows.append(Row("the drop-in file, Pillow", Plain(given.drop_in, package, files[-WARM_UP:]), files))
-        if "students" in package and not given.brief:
+        if "students" in package:
             last = Plain(given.package, package, files[-WARM_UP:])
             rows.append(Row("the same students with Pillow's `draft`", Drafts(given.package, package, last), files))
         for start in range(0, len(files), CHUNK):
@@ -193,8 +190,7 @@ def main() -> None:
     parser.add_argument("--int8", type=Path, help="the model in int8; `imgcalc status --json` has its key in the base")
     parser.add_argument("--converted", type=Path, help="the same folders with .ic files")
     parser.add_argument("--drop-in", type=Path, help="the drop-in file")
-    parser.add_argument("--earlier", nargs=3, metavar=("NAME", "HOST", "PACKAGE"), help="also the result of an earlier release")
-    parser.add_argument("--brief", action="store_true", help="run the students only in the predictor, for a slow model")
+    parser.add_argument("--brief", action="store_true", help="leave out the host and single images, for a slow model")
     parser.add_argument("--host", default="imgcalc-host", help="the program")
     parser.add_argument("--limit", type=int, help="use only so many images")
     parser.add_argument("--publish", metavar="CHAPTER", help="keep the table for this chapter of docs/benchmarks/faster.md")

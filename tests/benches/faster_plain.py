@@ -111,6 +111,8 @@ class Drafts:
         self.students = [on_pictures(field.data) for field in fields if field.field_number == STUDENTS_FIELD]
         assert len(self.students) == len(package["students"]["keeps"])
         self.threshold = package["students"]["threshold"]
+        self.deferred = package["students"].get("deferred", [])
+        self.watched = dict(package["students"].get("watched", []))
         self.model = model
         self.crops: dict[tuple[int, int], list[float]] = {}
 
@@ -125,15 +127,16 @@ class Drafts:
         return in_rgb(image).resize((width, height), Image.Resampling.LANCZOS, box)
 
     def __call__(self, files: list[Path]) -> list[str]:
-        answers = {}
+        answers: dict[Path, str | None] = {}
         for student in self.students:
             sides = student.input.shape[2:]
             for batch in batches([file for file in files if file not in answers], max(BATCHES)):
                 shares = student([self.picture(file, *sides) for file in batch])
                 gaps = np.diff(np.sort(shares))[:, -1]
-                for file, best, gap in zip(batch, shares.argmax(1), gaps, strict=True):
+                for file, (*_, second, best), gap in zip(batch, np.argsort(shares), gaps, strict=True):
                     if gap >= self.threshold:
-                        answers[file] = self.model.classes[best]
-        left = [file for file in files if file not in answers or random.random() < AUDIT_SHARE]
-        answers.update(zip(left, self.model(left), strict=True))
-        return [answers[file] for file in files]
+                        is_deferred = [best] in self.deferred or gap <= self.watched.get(second, -1)
+                        answers[file] = None if is_deferred else self.model.classes[best]
+        left = [file for file in files if answers.get(file) is None or random.random() < AUDIT_SHARE]
+        of_model = dict(zip(left, self.model(left), strict=True))
+        return [of_model.get(file) or str(answers[file]) for file in files]
