@@ -52,6 +52,18 @@ impl PodSpec {
             format!("{image:?}"),
             "must name an image, without spaces",
         )?;
+        // Kubernetes takes "32" for bytes, and "512m" for half a byte.
+        let has_unit = |text: &&String| {
+            ["M", "Mi", "G", "Gi", "T", "Ti"]
+                .contains(&text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.'))
+        };
+        let memory = self.memory.iter().find(|text| !has_unit(text));
+        ensure(
+            memory.is_none(),
+            "pool.kubernetes.memory",
+            format!("{:?}", memory.map_or("", String::as_str)),
+            "must end in Mi, Gi or Ti, such as \"32Gi\"",
+        )?;
         check(
             self.gpus.is_some(),
             "needs `gpus` with `image`: 1 for a GPU in each pod, or 0",
@@ -134,7 +146,7 @@ mod tests {
     fn a_pod_is_described_in_exactly_one_way() {
         for fields in [
             "image = 'i', gpus = 0",
-            "image = 'i', gpus = 2",
+            "image = 'i', gpus = 2, memory = '1.5Gi'",
             "file = 'f'",
             "template = 't', namespace = 'n'",
         ] {
@@ -147,6 +159,7 @@ mod tests {
             ("image = ' i', gpus = 0", "without spaces"),
             ("image = 'i', gpus = 4", "must be 0 or 2"),
             ("file = 'f', gpus = 2", "only with `image`"),
+            ("image = 'i', gpus = 0, memory = '512m'", "must end in"),
         ] {
             let error = pod(fields).check(2).unwrap_err().to_string();
             assert!(error.contains(why), "{error}");

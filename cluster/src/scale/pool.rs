@@ -38,7 +38,7 @@ pub struct Pool {
     list_age: Duration,
     /// The spec's `max`, minus the workers that cannot work at present or have left a machine that is still running.
     max: usize,
-    /// What its workers have in common; `None` until their hardware class is known.
+    /// `None` until their hardware class is known.
     capabilities: Option<Capabilities>,
     /// Whether one of its workers has ever registered.
     has_worked: bool,
@@ -81,7 +81,11 @@ impl Pool {
             unlisted_since: None,
             list_age: Duration::ZERO,
             max: spec.max,
-            capabilities: hardware.map(|hardware| Capabilities { hardware, base: None }),
+            capabilities: hardware.map(|hardware| Capabilities {
+                hardware,
+                earlier: Default::default(),
+                base: None,
+            }),
             has_worked: false,
             view,
             last_message: String::new(),
@@ -245,11 +249,11 @@ impl Pool {
     /// Learns from the workers that have registered.
     fn meet(&mut self, registered: &[WorkerView], now: Duration) {
         let known = registered.iter().find_map(Capabilities::of);
-        if let Some(known) = &known {
+        if let Some(known) = known {
             self.has_worked = true;
             self.view.base.clone_from(&known.base);
+            self.capabilities = Some(known.after(self.capabilities.take()));
         }
-        self.capabilities = known.or(self.capabilities.take());
         self.view.hardware = self.capabilities.as_ref().map(|known| known.hardware.clone());
         if self.roster.meet(registered, now) {
             self.view.start_seconds = self.roster.start().map(|start| start.as_secs_f64());

@@ -2,7 +2,7 @@
 //!
 //! - Where the ledger is: [`target`], [`source`], [`data_dir`], [`offline`], [`copy`], [`old_ledger`].
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
-//!   [`control`], [`refinement`], [`confirm`], [`classes`], [`earlier_class`], [`label_table`].
+//!   [`control`], [`refinement`], [`confirm`], [`classes`], [`known_build`], [`label_table`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
 //!   [`lead`], [`names`], [`table`], [`units`].
 //!

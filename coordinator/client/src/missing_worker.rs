@@ -51,9 +51,13 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
         let wanted = ready.iter().filter_map(|planned| planned.task.hardware());
         let classes = with_base.iter().filter_map(|worker| worker.hardware.as_deref());
         let list = |classes: BTreeSet<&str>| printable(classes.into_iter().collect::<Vec<_>>().join(", "));
+        let advice = if view.build.is_pinned {
+            "start one of that class, or submit the build without naming a class"
+        } else {
+            "if no pool supplies that class, the build soon moves to theirs, though never between GPUs and CPUs"
+        };
         return Some(format!(
-            "a worker of hardware class {}: the registered workers have {}; start one of that class, or submit with \
-             `--hardware` or a recorded profile",
+            "a worker of hardware class {}: the registered workers have {}; {advice}",
             list(wanted.collect()),
             list(classes.collect())
         ));
@@ -103,8 +107,10 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
 
 /// Describes the state of a pool that has no workers.
 fn pool_words(pool: &PoolView) -> String {
-    match pool.note() {
-        Some(why) => format!("pool {} has none ({why})", pool.name),
-        None => format!("pool {} is starting workers", pool.name),
+    let is_unasked = pool.wanted() + pool.seen.queued + pool.seen.starting == 0;
+    match (pool.note(), pool.hardware.as_ref().filter(|_| is_unasked)) {
+        (Some(why), _) => format!("pool {} has none ({why})", pool.name),
+        (None, Some(class)) => format!("pool {} has none (its class is {})", pool.name, printable(class)),
+        (None, None) => format!("pool {} is starting workers", pool.name),
     }
 }

@@ -37,6 +37,7 @@ impl Core {
         let known = matches!(effect, Effect::Submitted { known: true, .. });
         let words = if known { "submitted again" } else { "submitted" };
         self.logbook.write(&id, "coordinator", words);
+        self.call_back(&id, now_ms)?;
         Ok((id, known))
     }
 

@@ -1,6 +1,8 @@
 //! Moves a build to another hardware class when its timings wait for one that is gone.
 
+use super::agenda::Agenda;
 use super::core::Core;
+use super::request::LeaderError;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_shared::profile::{class_has_gpu, class_serves, commonest_class};
 use std::collections::BTreeMap;
@@ -22,7 +24,7 @@ impl Core {
             return;
         }
         self.stranded.looked_at_ms = now_ms;
-        let refuge = |(id, agenda): (&BuildId, &super::agenda::Agenda)| {
+        let refuge = |(id, agenda): (&BuildId, &Agenda)| {
             let ready = agenda.ready().into_iter().flatten();
             let wanted = ready.filter_map(|planned| planned.task.hardware());
             Some((
@@ -38,18 +40,24 @@ impl Core {
                 self.stranded.since_ms.insert(id, since_ms);
             } else {
                 // Refused while a coordinator is too old to read it. The build then waits, and says for what.
-                let _ = self.amend(id, Amendment::Hardware { class }, now_ms);
+                let _ = self.amend(id, Amendment::Hardware { class, anew: false }, now_ms);
             }
         }
     }
 
+    /// Brings a build back that has moved, if the user has now named its first class.
+    pub(super) fn call_back(&mut self, id: &BuildId, now_ms: u64) -> Result<(), LeaderError> {
+        let build = &self.state.builds()[id].build;
+        if build.is_pinned && build.class() != build.hardware {
+            let class = build.hardware.clone();
+            self.amend(id.clone(), Amendment::Hardware { class, anew: true }, now_ms)?;
+        }
+        Ok(())
+    }
+
     /// Where a build can go, if one of the `wanted` classes has neither a worker nor a pool. Times on a GPU say nothing about a CPU.
     fn refuge(&self, build: &Build, wanted: Vec<&str>, now_ms: u64) -> Option<String> {
-        if build.is_pinned {
-            let has_left = wanted.contains(&build.class()) && build.class() != build.hardware;
-            return has_left.then(|| build.hardware.clone());
-        }
-        wanted.first()?;
+        wanted.first().filter(|_| !build.is_pinned)?;
         let has_base = |only: Option<&str>| only.is_none_or(|only| only == build.base);
         let workers =
             self.workers.known.iter().filter(|(name, known)| {
@@ -128,6 +136,13 @@ mod tests {
             is_pinned: true,
             ..build()
         };
-        assert_eq!(classes(pinned, &["cpu-a"], &[]), ["cpu"; 2]);
+        assert_eq!(classes(pinned.clone(), &["cpu-a"], &[]), ["cpu"; 2]);
+        let id = pinned.id();
+        let mut core = core_with(vec![build()]);
+        let class = "cpu-a".into();
+        core.amend(id.clone(), Amendment::Hardware { class, anew: false }, 0)
+            .unwrap();
+        core.submit(pinned.into(), 0, 0, 0).unwrap();
+        assert_eq!(core.state.builds()[&id].build.class(), "cpu");
     }
 }

@@ -135,8 +135,14 @@ pub(crate) async fn to_end(
     first_weights::check(&view)?;
     // The leader would move it too, but only after waiting for other workers.
     if may_move && view.phase == BuildPhase::Running && !class_serves(&own, view.build.class()) {
-        peer.amend(id.clone(), Amendment::Hardware { class: own.clone() })
-            .await?;
+        peer.amend(
+            id.clone(),
+            Amendment::Hardware {
+                class: own.clone(),
+                anew: false,
+            },
+        )
+        .await?;
     }
     notes::leave_note(&build, &peer.needs().await?, target);
     note!(

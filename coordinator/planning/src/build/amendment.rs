@@ -79,7 +79,12 @@ pub enum Amendment {
     },
     /// Measures the times that are still missing on another hardware class, together with those that they are compared with. What
     /// the earlier times have decided stays.
-    Hardware { class: String },
+    Hardware {
+        class: String,
+        /// Whether no earlier time counts any more, because the user has asked for this class.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        anew: bool,
+    },
 }
 
 impl Build {
@@ -109,7 +114,7 @@ impl Build {
                 Some("a refinement needs at least one format".into())
             }
             Amendment::Refine { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => None,
-            Amendment::Hardware { class } => {
+            Amendment::Hardware { class, .. } => {
                 (!is_class(class)).then(|| format!("{class:?} is not a hardware class"))
             }
             Amendment::Withdraw { conversion, .. } => {
@@ -298,7 +303,7 @@ impl Build {
             | Amendment::Deploy { .. }
             | Amendment::Convert { .. }
             | Amendment::Columns { .. } => self.amendments.contains(amendment),
-            Amendment::Hardware { class } => self.class() == class && self.confirming_class() == class,
+            Amendment::Hardware { class, .. } => self.class() == class && self.confirming_class() == class,
             Amendment::Withdraw { conversion, .. } => self.withdrawal(*conversion).is_some(),
             Amendment::Confirm(request) => {
                 // A refinement may lead to other finalists.
@@ -380,7 +385,7 @@ impl std::fmt::Display for Amendment {
             }
             Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a {}", step.pass()),
             Amendment::Withdraw { why, .. } => write!(f, "the withdrawal of a conversion, because {why}"),
-            Amendment::Hardware { class } => write!(f, "times on {class}"),
+            Amendment::Hardware { class, .. } => write!(f, "times on {class}"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }
     }

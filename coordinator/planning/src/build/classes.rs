@@ -4,7 +4,7 @@ use super::{Amendment, Build};
 
 impl Amendment {
     fn class(&self) -> Option<&str> {
-        if let Amendment::Hardware { class } = self {
+        if let Amendment::Hardware { class, .. } = self {
             Some(class)
         } else {
             None
@@ -34,8 +34,15 @@ impl Build {
             .unwrap_or(self.class())
     }
 
-    /// Every class on which it may have measured something; none unless it has moved.
+    /// Every class whose times may count; none unless it has moved.
     pub(crate) fn past_classes(&self) -> Vec<&str> {
+        let is_anew = |one: &Amendment| matches!(one, Amendment::Hardware { anew: true, .. });
+        if let Some(at) = self.amendments.iter().rposition(is_anew) {
+            return self.amendments[at..]
+                .iter()
+                .filter_map(Amendment::class)
+                .collect();
+        }
         if self.moves().next().is_none() {
             return Vec::new();
         }

@@ -1,6 +1,6 @@
 //! A build that loses its hardware class at any moment ends on another, and trains nothing again.
 
-use super::super::testing::{after_a_minute, build, outcome, over_nets};
+use super::super::testing::{after_a_minute, build, ended, outcome, over_nets, run};
 use super::super::{Plan, Planned, Readiness, Stage, plan};
 use super::model::resolved;
 use crate::build::{Amendment, Build};
@@ -46,7 +46,10 @@ fn moved_after(mut build: Build, mut timings: usize) -> Option<Plan> {
         if next.task.hardware().is_some_and(|class| class != OTHER) {
             if timings == 0 {
                 assert!(
-                    build.amend(&Amendment::Hardware { class: OTHER.into() }),
+                    build.amend(&Amendment::Hardware {
+                        class: OTHER.into(),
+                        anew: false
+                    }),
                     "{}",
                     next.task
                 );
@@ -80,6 +83,22 @@ fn an_unfinished_profile_is_measured_again_as_a_whole() {
     for plan in plans {
         assert_eq!(classes(&plan, |_| true), [OTHER].into());
         assert_eq!(plan.answer(&build()).hardware, OTHER);
+    }
+}
+
+#[test]
+fn a_build_that_is_called_back_forgets_the_other_class() {
+    let to = |class: &str, anew| Amendment::Hardware {
+        class: class.into(),
+        anew,
+    };
+    let mut build = build();
+    build.amend(&to(OTHER, false));
+    let results = ended(&run(&build, |_| 0, |_| false).1);
+    for (anew, class) in [(false, OTHER), (true, "cpu")] {
+        let mut back = build.clone();
+        back.amend(&to("cpu", anew));
+        assert_eq!(classes(&plan(&back, &results), |_| true), [class].into());
     }
 }
 
