@@ -2,7 +2,6 @@
 
 resources:
   # The wheel is for x86-64, and the extra `gpu` needs NVIDIA's driver 580, which excludes V100 and P100.
-  # Name one kind of machine, because the workers of a pool must have the same hardware class.
   infra: aws
   instance_type: g6.xlarge
   use_spot: true
