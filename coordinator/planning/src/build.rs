@@ -7,6 +7,7 @@ mod students;
 mod width;
 
 pub use amendment::Amendment;
+pub(crate) use classes::is_class;
 pub use width::Width;
 
 use crate::bucket::Choice;

@@ -1,7 +1,7 @@
 //! The build spec that a user writes in TOML.
 
 mod aliases;
-pub(crate) mod check;
+mod check;
 mod confirm;
 mod design;
 mod embedding;

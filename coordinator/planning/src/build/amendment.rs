@@ -1,9 +1,8 @@
 //! Requests that are made after a build was submitted.
 
-use super::Build;
+use super::{Build, is_class};
 use crate::confirm::{Confirm, Goal};
 use crate::search::{Budget, PARALLEL_MAX};
-use crate::spec::check::is_class;
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;

@@ -2,6 +2,10 @@
 
 use super::{Amendment, Build};
 
+pub(crate) fn is_class(text: &str) -> bool {
+    (1..=200).contains(&text.len()) && text.chars().all(|c| c.is_ascii_graphic())
+}
+
 impl Amendment {
     fn class(&self) -> Option<&str> {
         if let Amendment::Hardware { class, .. } = self {

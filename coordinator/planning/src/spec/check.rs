@@ -3,6 +3,7 @@
 pub(super) mod training;
 
 use super::Spec;
+use crate::build::is_class;
 use imgcalc_shared::dataset::{NAME_RULE, is_name};
 use imgcalc_shared::field::{FieldError, ensure, within};
 
@@ -66,10 +67,6 @@ fn profile(spec: &Spec) -> Result<(), FieldError> {
         )?;
     }
     Ok(())
-}
-
-pub(crate) fn is_class(text: &str) -> bool {
-    (1..=200).contains(&text.len()) && text.chars().all(|c| c.is_ascii_graphic())
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod buckets;
 mod choice;
+mod classes;
 mod faster;
 mod measure;
 mod rounds;

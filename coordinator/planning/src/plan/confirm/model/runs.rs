@@ -128,18 +128,6 @@ impl<'a> Runner<'_, '_, 'a> {
         Ok((wanted.id, wanted.outcome.ok_or(Pending::Waits)?))
     }
 
-    /// The hardware class of the times that are shown.
-    pub(super) fn class(&self) -> &'a str {
-        self.confirming.draft.build.confirming_class()
-    }
-
-    /// Times that steer the search stay those of the class that has measured them first.
-    pub(super) fn steering_time(&mut self, task: impl Fn(&str) -> Task) -> Result<&'a Outcome, Pending> {
-        let draft = &self.confirming.draft;
-        let class = draft.class_for(draft.build.class(), |class| vec![task(class)]);
-        Ok(self.want(task(class))?.1)
-    }
-
     pub(super) fn for_speed(&mut self, step: FasterStep, images: Range<u32>) -> Result<&'a Outcome, Pending> {
         Ok(self
             .outcome(&self.setup.model.like_formats(), ModelStep::Faster(step), images)?
