@@ -11,18 +11,21 @@ pub enum Release {
     A55b8344,
     /// Version 0.3.0, commit 2a150bc2.
     V0_3,
-    /// Version 0.4.0.
+    /// Version 0.4.0, commit 79f48603.
     V0_4,
+    /// Version 0.5.0.
+    V0_5,
 }
 
 impl Release {
     /// Every release, oldest first.
-    pub const ALL: [Release; 5] = [
+    pub const ALL: [Release; 6] = [
         Release::Af1066c7,
         Release::E82cca72,
         Release::A55b8344,
         Release::V0_3,
         Release::V0_4,
+        Release::V0_5,
     ];
 
     /// The highest format of the ledger that it reads.
@@ -42,6 +45,7 @@ impl Release {
             Release::A55b8344 => (3, Some("revised_inputs")),
             Release::V0_3 => (4, Some("inputs_4")),
             Release::V0_4 => (5, Some("inputs_5")),
+            Release::V0_5 => (6, Some("inputs_6")),
         }
     }
 
