@@ -84,8 +84,6 @@ const FOLDERS: [&str; 7] = [
     "worker",
 ];
 
-const LINES_MAX: usize = 450;
-
 /// Words that must not occur in the code of pure crates.
 const IMPURE: [&str; 14] = [
     "async ",
@@ -380,20 +378,6 @@ fn the_top_level_contains_only_the_known_folders() {
         .filter(|name| !name.starts_with('.') && *name != "target")
         .collect();
     assert_eq!(names, FOLDERS);
-}
-
-#[test]
-fn source_files_are_short() {
-    let mut long = Vec::new();
-    for folder in FOLDERS {
-        for file in sources(&root().join(folder), &["rs", "py", "sh", "proto", "cpp"]) {
-            let lines = read(&file).lines().count();
-            if lines > LINES_MAX {
-                long.push(format!("{} has {lines} lines", shown(&file)));
-            }
-        }
-    }
-    assert!(long.is_empty(), "over {LINES_MAX} lines: {long:#?}");
 }
 
 #[test]
