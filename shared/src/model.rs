@@ -11,7 +11,9 @@ mod rules;
 mod settings;
 mod students;
 
-pub use classes::{outputs_of, served_names, short_name};
+#[cfg(feature = "class-names")]
+pub use classes::{composed, outputs_of};
+pub use classes::{served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
 pub use rules::{Blank, DetectorLoss, Parts, Rules, Scale, Scores};
 pub use settings::{Settings, Source};

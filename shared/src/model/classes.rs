@@ -1,6 +1,8 @@
 //! Matches a dataset's classes with a net's outputs by name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+#[cfg(feature = "class-names")]
+use std::{borrow::Cow, collections::BTreeSet};
 
 /// A name without its synonyms. Several classes may share it.
 pub fn short_name(name: &str) -> &str {
@@ -32,23 +34,41 @@ pub fn served_names(names: &[String]) -> Vec<String> {
     names.iter().map(served).collect()
 }
 
+/// A name in Unicode's composed form (NFC), for comparisons. macOS stores `ü` as `u` and an accent, and keyboards type one letter.
+#[cfg(feature = "class-names")]
+pub fn composed(name: &str) -> Cow<'_, str> {
+    if name.is_ascii() {
+        return name.into();
+    }
+    icu_normalizer::ComposingNormalizerBorrowed::new_nfc().normalize(name)
+}
+
 /// The output for each class, or else the first class that has none of its own. `T_Shirt` matches `jersey, T-shirt`, unless
 /// another output has that synonym too.
+#[cfg(feature = "class-names")]
 pub fn outputs_of<'a>(names: &[String], classes: &'a [String]) -> Result<Vec<u16>, &'a str> {
-    let plain = |name: &str| name.trim().to_lowercase().replace(['_', '-'], " ");
+    let plain = |name: &str| composed(name.trim()).to_lowercase().replace(['_', '-'], " ");
     // By how loosely they match.
     let mut outputs: BTreeMap<(u8, String), BTreeSet<u16>> = BTreeMap::new();
     for (name, output) in names.iter().zip(0..=u16::MAX) {
-        let synonyms = name.split(',').map(|synonym| (2, plain(synonym)));
-        for key in [(0, name.clone()), (1, plain(name))].into_iter().chain(synonyms) {
+        let synonyms = name.split(',').map(|synonym| (3, plain(synonym)));
+        for key in [(0, name.clone()), (1, composed(name).into()), (2, plain(name))]
+            .into_iter()
+            .chain(synonyms)
+        {
             outputs.entry(key).or_default().insert(output);
         }
     }
     let mut taken = BTreeSet::new();
     let output = |class: &'a String| {
-        let found = [(0, class.clone()), (1, plain(class)), (2, plain(class))]
-            .into_iter()
-            .find_map(|key| outputs.get(&key));
+        let found = [
+            (0, class.clone()),
+            (1, composed(class).into()),
+            (2, plain(class)),
+            (3, plain(class)),
+        ]
+        .into_iter()
+        .find_map(|key| outputs.get(&key));
         let only = found.filter(|found| found.len() == 1).and_then(BTreeSet::first);
         only.copied()
             .filter(|&output| taken.insert(output))
@@ -78,6 +98,27 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "class-names")]
+    fn accents_match_whether_they_are_composed_or_not() {
+        let whole = ["grün", "Grün", "grun", "が", "한"].map(String::from);
+        let apart = [
+            "gru\u{308}n",
+            "Gru\u{308}n",
+            "grun",
+            "か\u{3099}",
+            "\u{1112}\u{1161}\u{11ab}",
+        ]
+        .map(String::from);
+        assert_eq!(outputs_of(&whole, &apart), Ok(vec![0, 1, 2, 3, 4]));
+        assert_eq!(outputs_of(&apart, &whole), Ok(vec![0, 1, 2, 3, 4]));
+        let names = ["grün", "gru\u{308}n", "Fett, Öl"].map(String::from);
+        assert_eq!(outputs_of(&names, &names), Ok(vec![0, 1, 2]));
+        assert_eq!(outputs_of(&names, &["o\u{308}l".into()]), Ok(vec![2]));
+        assert_eq!(outputs_of(&names, &["grun".into()]), Err("grun"));
+    }
+
+    #[test]
+    #[cfg(feature = "class-names")]
     fn classes_match_by_name_and_never_by_position_or_by_guess() {
         let list = |text: &str| Vec::from_iter(text.split('|').map(String::from));
         let names = list("jersey, T-shirt|crane, n01|crane, n02|A|a|Öl");
