@@ -1,6 +1,7 @@
 //! Lists the files of a source, and sorts them by kind. Links are followed, and hidden files are ignored.
 
 mod disk;
+mod stamp;
 mod store;
 
 use super::blob::{Blob, Place, Store};

@@ -1,6 +1,6 @@
 //! Lists a prefix or a single file in an object store.
 
-use super::{Entry, Scan, is_clutter};
+use super::{Entry, Scan, is_clutter, stamp};
 use crate::Base;
 use crate::dataset::CONTENT;
 use crate::files::image_file;
@@ -10,7 +10,6 @@ use anyhow::ensure;
 
 use imgcalc_shared::digest::Digest;
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
@@ -66,14 +65,12 @@ pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
         if is_in_base || key.is_empty() || folders.contains(&key) {
             continue;
         }
-        let mut changed = DefaultHasher::new();
-        version.tag.hash(&mut changed);
         let name = scan.name_of(key.as_bytes());
         let blob = Blob {
             place: Place::Object(store.clone(), key),
             bytes: version.length,
         };
-        let entry = Entry::new(name, blob, changed.finish().into());
+        let entry = Entry::new(name, blob, stamp::of_tag(version.tag.as_deref()).into());
         if is_hidden {
             scan.hide(entry);
         } else {
