@@ -39,6 +39,7 @@ fn find<'a>(data_dir: &'a str, more: &[&'a str]) -> Vec<&'a str> {
         "my photos",
         NET,
         "--size=16",
+        "--fit=crop",
         "--epochs=24",
         "--lose=10%",
         "--workers=2",
@@ -212,6 +213,27 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     assert!(
         answers[0]["class"] == json!("red") && answer(&answers[0]) == answer(&answers[1]),
         "{answers:?}"
+    );
+    // With the name of a build, an image is cropped, scaled and given its channels as at the import.
+    image::GrayImage::from_fn(60, 24, |x, y| image::Luma([(3 * x + 2 * y) as u8]))
+        .save(sandbox.path("wide.png"))
+        .unwrap();
+    by_name(&["encode", "wide.png", "--out=wide.ic"]).ok();
+    let answers = sandbox
+        .imgcalc(&["classify", &url, "--json", "wide.png", "wide.ic"])
+        .json();
+    assert_eq!(answer(&answers[0]), answer(&answers[1]));
+    for (fit, is_same) in [("--fit=crop", true), ("--fit=stretch", false)] {
+        by_name(&["encode", "wide.png", "--size=16", fit, "--out=fitted.ic"]).ok();
+        let [default, fitted] =
+            ["wide.ic", "fitted.ic"].map(|file| std::fs::read(sandbox.path(file)).unwrap());
+        assert_eq!(default == fitted, is_same, "{fit}");
+    }
+    let larger = by_name(&["encode", "wide.png", "--size=24", "--out=fitted.ic"]).ok();
+    assert!(
+        larger.stderr.contains("takes only files of 16x16"),
+        "{}",
+        larger.stderr
     );
     let decode =
         |more: &[&str]| sandbox.imgcalc(&[&["decode", "small.ic", "--out=small.png"], more].concat());

@@ -39,6 +39,8 @@ pub enum Form<'a> {
     SelfContained(Format, Option<Size>),
     /// The same, for images that are cropped or padded to the size.
     Fitted(Format, Size, Fit),
+    /// The same, with the pixels that an import with this size, fit and number of channels gives.
+    AsImported(Format, Size, Fit, u16),
     /// The same, with the very pixels that a model's build has tested.
     ForModel(Format, &'a Model),
     /// Files that can be read only with this codebook.
@@ -89,6 +91,7 @@ fn encode_file(job: &Job, form: Form) -> anyhow::Result<Encoded> {
     let picture = match form {
         Form::SelfContained(_, size) => fitted(size, Fit::Stretch, None)?.picture,
         Form::Fitted(_, size, fit) => fitted(Some(size), fit, None)?.picture,
+        Form::AsImported(_, size, fit, channels) => fitted(Some(size), fit, Some(channels))?.picture,
         Form::ForModel(_, model) => Original::decode(whole(&source)?, model)?.in_format().clone(),
         Form::Small(codebook) => {
             fitted(
@@ -100,7 +103,10 @@ fn encode_file(job: &Job, form: Form) -> anyhow::Result<Encoded> {
         }
     };
     let (bytes, whole) = match form {
-        Form::SelfContained(format, _) | Form::Fitted(format, ..) | Form::ForModel(format, _) => {
+        Form::SelfContained(format, _)
+        | Form::Fitted(format, ..)
+        | Form::AsImported(format, ..)
+        | Form::ForModel(format, _) => {
             encoded::encode(&picture, format).map(|bytes| (bytes.clone(), bytes))?
         }
         Form::Small(codebook) => {
