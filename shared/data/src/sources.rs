@@ -12,6 +12,7 @@ pub(crate) mod note;
 pub(crate) mod options;
 pub(crate) mod scan;
 pub(crate) mod source;
+pub(crate) mod spellings;
 pub(crate) mod split;
 pub(crate) mod text;
 pub(crate) mod unread;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, ensure};
 use imgcalc_program::printable;
-use imgcalc_shared::model::{Answer, Model, outputs_of, short_name};
+use imgcalc_shared::model::{Answer, Model, composed, outputs_of, short_name};
 use imgcalc_shared::task::ModelAnswer;
 use std::collections::BTreeSet;
 
@@ -96,7 +96,8 @@ impl<'a> Classes<'a> {
     fn find(&self, text: &str) -> Option<u16> {
         let output = |digits: &str| number(digits).filter(|&class| usize::from(class) < self.count);
         self.only(|name| name == text)
-            .or_else(|| self.only(|name| short_name(name) == text))
+            .or_else(|| self.only(|name| composed(name) == composed(text)))
+            .or_else(|| self.only(|name| composed(short_name(name)) == composed(text)))
             .or_else(|| outputs_of(self.names, &[text.to_string()]).ok()?.pop())
             .or_else(|| match text.strip_prefix('#') {
                 Some(rest) => output(rest.split(' ').next()?).filter(|_| !rest.contains(SEPARATORS)),

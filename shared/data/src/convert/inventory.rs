@@ -14,6 +14,7 @@ use crate::sources::source::{Part, Source};
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::format::Size;
+use imgcalc_shared::model::composed;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::OnceLock;
 
@@ -221,7 +222,7 @@ impl Inventory {
                 .continues
                 .iter()
                 .flat_map(|like| &like.classes)
-                .any(|class| class == folder)
+                .any(|class| composed(class) == composed(folder))
         };
         let is_mask = evidence == Evidence::Likely
             && options.labels.class_level.is_none()

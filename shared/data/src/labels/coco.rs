@@ -25,6 +25,7 @@ use crate::sources::note::{Findings, shown};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Candidate, Files, Part, Pixels, Shape, Source};
+use crate::sources::spellings::Spellings;
 use anyhow::{bail, ensure};
 use boxes::{Object, Rules};
 use fields::{Annotated, Annotation, Category, Image};
@@ -118,6 +119,16 @@ pub(super) fn open<'a>(
     findings
         .notes
         .add_all("boxes are read from", found.iter().map(|(entry, ..)| &entry.name));
+    let mut spellings = Spellings::of(options);
+    for (_, file, _) in &mut found {
+        spellings.declare(file.categories.iter().map(class_name));
+        for category in &mut file.categories {
+            if let fields::Id::Text(name) = &mut category.name {
+                spellings.unify(name);
+            }
+        }
+    }
+    spellings.report(findings);
     let names = BTreeSet::from_iter(
         found
             .iter()

@@ -8,6 +8,7 @@ use crate::sources::note::shown;
 use crate::sources::text;
 use anyhow::{Context, bail, ensure};
 use imgcalc_shared::dataset::CLASSES_MAX;
+use imgcalc_shared::model::composed;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::path::Path;
@@ -130,7 +131,7 @@ fn of_value(value: &Value) -> anyhow::Result<Classes> {
 
 fn classes(pairs: Vec<(String, String)>) -> anyhow::Result<Classes> {
     let mut all = Classes::new();
-    let mut places: HashMap<&str, usize> = HashMap::new();
+    let mut places = HashMap::new();
     let mut owners: HashMap<&str, &str> = HashMap::new();
     for (name, prompt) in pairs.iter().map(|(name, prompt)| (name.trim(), prompt.trim())) {
         ensure!(!prompt.is_empty(), "the prompt of {} is empty", shown(name));
@@ -141,7 +142,7 @@ fn classes(pairs: Vec<(String, String)>) -> anyhow::Result<Classes> {
                 shown(prompt)
             );
         }
-        let place = *places.entry(name).or_insert_with(|| {
+        let place = *places.entry(composed(name)).or_insert_with(|| {
             all.push((name.into(), Vec::new()));
             all.len() - 1
         });

@@ -14,6 +14,7 @@ use crate::sources::note::{Findings, listed};
 use crate::sources::options::{Labels, Options};
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Candidate, Files, Part, Source};
+use crate::sources::spellings::{Spellings, given_classes};
 use crate::sources::unread;
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::Skipped;
@@ -68,6 +69,13 @@ pub(super) fn open(
     if coco::rows::are_meant(&rows, options) {
         return coco::rows::open(&scan, &rows, &positions, &layout, options, findings);
     }
+    let mut spellings = Spellings::of(options);
+    if !choice.none {
+        spellings.declare(layout.classes().into_keys());
+        for class in layout.roles.iter_mut().filter_map(|role| role.class.as_mut()) {
+            spellings.unify(class);
+        }
+    }
     let has_class_folders = || {
         let known = layout.classes();
         known.len() > 1 && doubts::about_folders(&known).is_none()
@@ -117,8 +125,9 @@ pub(super) fn open(
     } else if tables.is_empty() && scan.texts.is_empty() && choice.columns().next().is_none() {
         Listing::empty(scan.images.len())
     } else {
-        listing(&scan, tables, &index, &layout, options, findings)?
+        listing(&scan, tables, &index, &layout, options, &mut spellings, findings)?
     };
+    spellings.report(findings);
     let mut meanings = if choice.none {
         unlabelled(&layout, &listing, options.keeps_splits)
     } else {
@@ -203,6 +212,7 @@ fn listing(
     index: &Index<'_>,
     layout: &Layout,
     options: &Options,
+    spellings: &mut Spellings,
     findings: &mut Findings,
 ) -> anyhow::Result<Listing> {
     const UNUSED: &str = "files that may hold labels and are not used; --labels chooses one";
@@ -244,6 +254,7 @@ fn listing(
         scan.images.len(),
         options,
         &BTreeSet::from_iter(known.keys().copied()),
+        spellings,
         findings,
     );
     let mut listing = match listing {
@@ -286,7 +297,7 @@ fn source(
         numbering::note_changes(&classes, listing.of_classes.is_empty(), findings);
     }
     let labels = BTreeMap::from_iter(classes.iter().copied().zip(0_u16..));
-    let classes = named(&classes, &options.classes)?;
+    let classes = named(&classes, &given_classes(options))?;
     findings
         .notes
         .add_all("classes whose names look alike", look_alikes(&classes));

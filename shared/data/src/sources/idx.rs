@@ -87,7 +87,7 @@ pub(crate) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
         .flatten()
         .map(|candidate| usize::from(candidate.label));
     Ok(Some(Source {
-        classes: super::classes::class_names(&options.classes, labels)?,
+        classes: super::classes::class_names(&super::spellings::given_classes(options), labels)?,
         skipped: Vec::new(),
         findings,
         groups: Vec::new(),

@@ -1,6 +1,7 @@
 //! What the names of files, folders and columns say.
 
 use super::source::Part;
+use imgcalc_shared::model::composed;
 use std::collections::BTreeSet;
 
 /// Words that do not help to identify a split, such as `set` in `training_set`.
@@ -75,7 +76,7 @@ pub(crate) fn words(name: &str) -> Vec<String> {
 
 /// A heading or a name without case and punctuation: `File name` and `file_name` are both `filename`.
 pub(crate) fn plain(name: &str) -> String {
-    words(name).concat()
+    words(&composed(name)).concat()
 }
 
 /// Whether a file is a README or a licence.

@@ -9,6 +9,7 @@ mod base_oddities;
 mod base_refusals;
 mod base_support;
 mod corpus;
+mod data_accents;
 mod data_bad_images;
 mod data_boxes;
 mod data_budget;

@@ -15,6 +15,7 @@ use crate::sources::note::{Findings, shown};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Part, Source};
+use crate::sources::spellings::{Spellings, given_classes};
 use anyhow::{Context, ensure};
 use csv::StringRecord;
 use imgcalc_program::printable;
@@ -58,6 +59,7 @@ pub(in crate::labels) fn open(
     }));
     let corner_boxes = options.labels.corner_boxes;
     let mut last_size = [1.0; 2];
+    let mut spellings = Spellings::of(options);
     let mut stated = Vec::new();
     let mut used = BTreeSet::new();
     let mut sized = Vec::new();
@@ -71,6 +73,7 @@ pub(in crate::labels) fn open(
         };
         if stated.is_empty() {
             stated.extend(columns.names.iter().flatten().map(printable));
+            spellings.unify_list(&mut stated);
         }
         let sides = ["width", "height"].map(|heading| cells.named(heading));
         let splits = cells
@@ -109,7 +112,13 @@ pub(in crate::labels) fn open(
                 continue;
             };
             let id = Id::Number(at.into());
-            let objects = annotations(row, columns, &id).with_context(|| format!("repair {}", entry.name))?;
+            let mut objects =
+                annotations(row, columns, &id).with_context(|| format!("repair {}", entry.name))?;
+            for object in &mut objects {
+                if let Some(Id::Text(class)) = &mut object.category_id {
+                    spellings.unify(class);
+                }
+            }
             let image = |size| Image::of_file(id.clone(), &entry.name, size);
             let given = sides.map(|column| row[column?].parse::<f32>().ok());
             let size = if given.contains(&None) && matches!(entry.blob.place, Place::Unread) {
@@ -135,12 +144,13 @@ pub(in crate::labels) fn open(
         "its Parquet files do not say what the four numbers of a box are; give --box-format xywh for left, top, width and height, or \
          --box-format xyxy for two corners. Boxes that are given by their centres must be converted"
     );
+    spellings.report(findings);
     let (ids, are_numbered) =
         numbering::classes(used.iter().map(String::as_str).collect(), &stated, options)?;
     if !are_numbered && options.continues.is_none() {
         numbering::note_changes(&ids, false, findings);
     }
-    let classes = Vec::from_iter(named(&ids, &options.classes)?.iter().map(printable));
+    let classes = Vec::from_iter(named(&ids, &given_classes(options))?.iter().map(printable));
     ensure!(
         !classes.is_empty() && !classes.contains(&String::new()),
         "its Parquet files have no boxes, or a class without a name; --no-labels imports only the images"

@@ -7,6 +7,7 @@ use crate::sources::note::{Findings, shown};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::Part;
+use crate::sources::spellings::Spellings;
 use anyhow::ensure;
 use imgcalc_program::printable;
 use serde::Deserialize;
@@ -78,7 +79,16 @@ pub(super) fn labelling(
         options.classes.is_empty(),
         "--classes does not apply, because its files name their classes"
     );
-    let documents = parse_all(files, &scan.budget, document)?;
+    let mut documents = parse_all(files, &scan.budget, document)?;
+    let mut spellings = Spellings::of(options);
+    for object in documents
+        .iter_mut()
+        .flatten()
+        .flat_map(|document| &mut document.object)
+    {
+        spellings.unify(&mut object.name);
+    }
+    spellings.report(findings);
     let objects = || documents.iter().flatten().flat_map(|document| &document.object);
     let classes = in_order(objects().map(|object| &*object.name).collect());
     let labels: HashMap<&str, usize> = classes.iter().copied().zip(0..).collect();

@@ -9,6 +9,7 @@ use crate::sources::note::{Findings, shown};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::Part;
+use crate::sources::spellings::Spellings;
 use anyhow::{Context, bail, ensure};
 use imgcalc_program::printable;
 use imgcalc_shared::dataset::CLASSES_MAX;
@@ -135,7 +136,10 @@ pub(super) fn labelling(
         .flatten()
         .flat_map(|scene| &scene.objects)
         .map(|object| object.class);
-    let classes = class_names(&names, used)?;
+    let mut classes = class_names(&names, used)?;
+    let mut spellings = Spellings::of(options);
+    spellings.unify_list(&mut classes);
+    spellings.report(findings);
 
     // An image without a label file shows the background, unless no image of its folder has been labelled.
     let folders = scan.images.iter().map(|image| folder_of(image.path()));

@@ -8,6 +8,7 @@ use crate::sources::options::Labels;
 use crate::sources::source::Part;
 use anyhow::{bail, ensure};
 use csv::StringRecord;
+use imgcalc_shared::model::composed;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Headings of the column with the classes, the most definite first.
@@ -320,11 +321,12 @@ fn classes(
             .count()
     };
     let single = cells.rows.iter().filter(|row| marks(row) == 1).count();
+    let known: HashSet<_> = known.iter().map(|class| composed(class)).collect();
     let are_classes = |column: &&usize| {
         let values = HashSet::<&str>::from_iter(cells.column(**column));
         values
             .iter()
-            .all(|value| known.contains(value) && !is_number(value))
+            .all(|value| known.contains(&*composed(value)) && !is_number(value))
     };
     let found = match (&free[..], &Vec::from_iter(free.iter().filter(are_classes))[..]) {
         ([], _) => Err(format!(

@@ -8,8 +8,10 @@ use crate::sources::names::without_zero_fraction;
 use crate::sources::note::{Findings, listed, shown};
 use crate::sources::options::Options;
 use crate::sources::source::Part;
+use crate::sources::spellings::Spellings;
 use anyhow::{Context, bail, ensure};
 use imgcalc_program::printable;
+use imgcalc_shared::model::composed;
 use std::collections::{BTreeSet, HashMap};
 
 #[derive(Clone, Default)]
@@ -54,6 +56,7 @@ impl Listing {
         images: usize,
         options: &Options,
         known: &BTreeSet<&str>,
+        spellings: &mut Spellings,
         findings: &mut Findings,
     ) -> anyhow::Result<Listing> {
         let choice = &options.labels;
@@ -123,6 +126,15 @@ impl Listing {
             columns.describe(table, findings);
             listing.add(table, &columns, (number, &names), &mut groups, index, findings)?;
         }
+        spellings.unify_list(&mut listing.order);
+        for class in listing
+            .images
+            .iter_mut()
+            .flat_map(|listed| &mut listed.class)
+            .flatten()
+        {
+            spellings.unify(class);
+        }
         Ok(listing)
     }
 
@@ -180,7 +192,7 @@ impl Listing {
                     check_class(&class).with_context(|| format!("{name} cannot be used"))?;
                     let class = printable(class);
                     match before {
-                        Some(Ok(before)) if *before != class => {
+                        Some(Ok(before)) if composed(before) != composed(&class) => {
                             disagree(listed.origins[0], before, &class)?;
                             listed.class =
                                 Some(Err(format!("{name} gives it two classes: {before} and {class}")));
