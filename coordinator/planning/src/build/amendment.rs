@@ -223,8 +223,10 @@ impl Build {
         let asked = self.confirm.as_ref().filter(|own| !own.is_implied)?;
         let latest = self.confirmation()?;
         let limits = |own: &Confirm| (own.lose, own.goal, own.measure, own.protect.clone(), own.recall);
-        // A build that earlier releases can read does no new work for the same limits, as they promised.
-        let stays = self.release() < Release::V0_4 && limits(latest) == limits(asked);
+        // Only the finalists of the latest confirmation can be deployed, so formats that the user has named stay. A build that
+        // earlier releases can read does no new work for the same limits, as they promised.
+        let keeps_finalists = !latest.formats.is_empty() || self.release() < Release::V0_4;
+        let stays = keeps_finalists && limits(latest) == limits(asked);
         let wanted = if stays { latest } else { asked }.renewed(fresh.confirm.as_ref()?);
         (!wanted.is_same_look(latest)).then_some(wanted)
     }

@@ -91,6 +91,30 @@ fn a_build_that_is_submitted_again_becomes_the_latest_and_gets_its_own_limit_bac
 }
 
 #[test]
+fn named_formats_stay_when_a_build_is_submitted_again_with_the_same_limits() {
+    let mut build = testing::stored();
+    let mut asked = testing::confirmation(&build);
+    asked.formats.clear();
+    build.confirm = Some(asked.clone());
+    let fresh = build.clone();
+    // Only releases from 0.4.0 on read this. Earlier builds keep any confirmation with the same limits.
+    build.amend(&Amendment::Hardware {
+        class: "another".into(),
+        anew: false,
+    });
+    let mut latest = asked.clone();
+    latest.trainings += 1;
+    build.amend(&Amendment::Confirm(latest.clone()));
+    assert_eq!(build.confirmation_again(&fresh).as_ref(), Some(&asked));
+    latest.formats = vec!["1x1-b8-k4-q50".parse().unwrap()];
+    build.amend(&Amendment::Confirm(latest.clone()));
+    assert_eq!(build.confirmation_again(&fresh), None);
+    latest.lose = 0.4;
+    build.amend(&Amendment::Confirm(latest));
+    assert_eq!(build.confirmation_again(&fresh), Some(asked));
+}
+
+#[test]
 fn commands_of_a_later_format_wait_for_the_upgrade() {
     let mut state = State::default();
     let fork = Command::Fork { tokens_after: 9 };
