@@ -1,7 +1,10 @@
 //! The releases that differ in which tasks and builds they can read.
 
+use serde::{Deserialize, Serialize};
+
 /// Oldest first. Each reads everything that the earlier ones do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Release {
     /// Commit af1066c7.
     Af1066c7,

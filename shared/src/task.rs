@@ -32,7 +32,7 @@ mod tests;
 mod train;
 mod versions;
 
-pub use alternating::AlternatingTask;
+pub use alternating::{AlternatingTask, FinalistTimes, NetRuntime};
 pub use codec::{Codec, CodecFacts, FileType};
 pub use columns::{ColumnsMade, ColumnsTask};
 pub use convert::{ConvertStep, ConvertTask, Portion};
@@ -122,6 +122,9 @@ pub enum Outcome {
     ProfileFiles {
         /// Time and size per image, in batches and one image at a time.
         access: AccessProfile,
+        /// If a batch was read as one object: the time to read it file by file, in µs per image.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unpacked_read_us: Option<f64>,
     },
     /// Outcome of [`Task::ProfileTraining`].
     ProfileTraining {
@@ -148,6 +151,8 @@ pub enum Outcome {
         /// One row per storage, in the order given in the task, with its time per image in each round.
         rows: Vec<Vec<InferenceTime>>,
     },
+    /// Outcome of a [`Task::ProfileAlternating`] that has a reference net.
+    ProfileFinalists(FinalistTimes),
     /// Outcome of [`Task::Score`].
     Score(Scores),
     /// Outcome of [`Task::Table`].
@@ -263,10 +268,14 @@ impl Task {
                 A55b8344.when(task.groups.is_some()),
             ]),
             Task::ProfileAccess(task) => formats(&task.formats),
-            Task::ProfileFiles(task) => task.files.input().release(),
+            Task::ProfileFiles(task) => task.files.input().release().max(Release::V0_5.when(task.packed)),
             Task::ProfileExecute(task) => net(&task.net).max(Release::V0_4.when(task.cpu_time)),
             Task::ProfileTraining(task) => net(&task.net).max(Release::V0_4.when(task.cpu_time)),
-            Task::ProfileAlternating(task) => net(&task.net).max(storages(&task.storages)),
+            Task::ProfileAlternating(task) => Release::of_all([
+                net(&task.net),
+                storages(&task.storages),
+                Release::V0_5.when(task.reference_net.is_some()),
+            ]),
             Task::Sizes(task) => storages(&task.storages),
             Task::Proxies(task) => images(task.images),
             Task::Embed(task) => images(task.images).max(V0_3.when(task.embedding.pictures)),
@@ -411,6 +420,7 @@ impl Outcome {
             | Outcome::Sketches { .. }
             | Outcome::Converted
             | Outcome::Table { .. }
+            | Outcome::ProfileFinalists(_)
             | Outcome::ProfileAlternating { .. } => Vec::new(),
         }
     }
@@ -441,6 +451,7 @@ impl Outcome {
             | Outcome::Sketches { .. }
             | Outcome::Converted
             | Outcome::Table { .. }
+            | Outcome::ProfileFinalists(_)
             | Outcome::ProfileAlternating { .. } => 0,
         }
     }

@@ -89,7 +89,13 @@ fn invent(outcome: &mut Outcome) {
             let time = timing(profile.shape.values() as f64 * VALUE_US);
             (profile.batch, profile.single) = (time, time);
         }
-        Outcome::ProfileFiles { access } => set(access, timing(JPEG_US)),
+        Outcome::ProfileFiles {
+            access,
+            unpacked_read_us,
+        } => {
+            set(access, timing(JPEG_US));
+            *unpacked_read_us = unpacked_read_us.and(Some(JPEG_US));
+        }
         other => panic!("not a profile: {other:?}"),
     }
 }

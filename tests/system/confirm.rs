@@ -110,6 +110,7 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
         ("/format/name", json!("1x1-b8-k8-q20")),
         ("/reference/name", json!("png")),
         ("/images", json!(120)),
+        ("/runtime", json!("onnx_runtime")),
         ("/guessing", json!(0.95)),
         ("/unequal_classes", json!(true)),
     ] {
@@ -195,6 +196,7 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
 fn untimed(found: &Value) -> Value {
     let is_timed = |name: &str| {
         name.starts_with("speedup")
+            || name.ends_with("read_us")
             || ["time_us", "images_per_second", "limited_by", "lead", "build"].contains(&name)
     };
     match found {
@@ -318,6 +320,7 @@ fn a_detector_is_confirmed_on_validation_images_that_were_held_back() {
         (&found["measure"], &found["images"], &found["unseen"]),
         (&json!("box mAP@50"), &json!(8), &json!(true))
     );
+    assert_eq!(found["runtime"], "onnx_runtime");
     let difference = number(&found["format"], "accuracy") - number(&found["reference"], "accuracy");
     assert!(
         (number(found, "difference") - difference).abs() < 1e-12,

@@ -14,8 +14,8 @@ use std::time::Duration;
 const IMAGES: u32 = 1000;
 /// Minimum number of epochs per training in the long spec; trainings from scratch have more.
 const EPOCHS: u64 = LONG_EPOCHS_TRANSFER as u64;
-/// Total epochs counted for six links and a training on pixels.
-const EPOCHS_ALL: u64 = 7 * EPOCHS;
+/// Total epochs counted for six links, their control and a training on pixels.
+const EPOCHS_ALL: u64 = 8 * EPOCHS;
 
 /// How many times each kind of process is killed. Workers are killed only a few times, because each restart of a
 /// worker takes longer than the one before.

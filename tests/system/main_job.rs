@@ -39,7 +39,7 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     }
     assert_eq!(
         (&plan["families"], &plan["trainings"]),
-        (&json!(2), &json!(6)),
+        (&json!(2), &json!(7)),
         "{plan}"
     );
     assert!(

@@ -149,6 +149,19 @@ fn a_search_over_nets_is_planned_shown_explained_and_drawn() {
     ] {
         assert!(html.contains(part), "no {part:?} in the report");
     }
+
+    // Whichever net has won, the reference is the spec's, and the gain is split if they differ.
+    let ask = |arguments: &[&str]| sandbox.ask("data", arguments).ok().json();
+    let confirmed = ask(&["confirm", "tiny", "--formats", FORMAT, "--trainings=0", "--json"]);
+    let deployed = ask(&["deploy", "tiny", "--json"]);
+    let is_found = confirmed["recipes"]["used"]["found_net"].is_string();
+    for gain in [&confirmed["format"], &deployed] {
+        let parts = &gain["speedup_parts"];
+        assert!(
+            parts["packing"].is_number() && parts["net"].is_number() == is_found,
+            "{gain}"
+        );
+    }
 }
 
 #[test]

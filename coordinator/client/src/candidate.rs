@@ -31,6 +31,8 @@ pub struct CandidateRow {
     accuracy: Option<f64>,
     accuracy_low: Option<f64>,
     accuracy_high: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    accuracy_equal_training: Option<f64>,
     map: Option<MeanPrecision>,
     accuracy_predicted: Option<f64>,
     top5_accuracy: Option<f64>,
@@ -59,6 +61,7 @@ pub fn value(candidate: &Candidate) -> CandidateRow {
         accuracy: candidate.accuracy,
         accuracy_low: candidate.accuracy_low,
         accuracy_high: candidate.accuracy_high,
+        accuracy_equal_training: candidate.accuracy_equal_training,
         map: candidate.map,
         accuracy_predicted: candidate.accuracy_predicted,
         top5_accuracy: candidate.top5_accuracy,

@@ -1,6 +1,6 @@
 //! Requests for a confirmation, and what is known about one before it runs.
 
-use crate::lead::points;
+use crate::lead::{points, speedup};
 use crate::source::Source;
 use crate::spec_file;
 use crate::units::grouped;
@@ -11,6 +11,7 @@ use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::{Confirm, Goal};
 use imgcalc_planning::plan::{Plan, Work};
 use imgcalc_planning::spec::ConfirmSpec;
+use imgcalc_program::note;
 use imgcalc_shared::profile::class_serves;
 use serde::Serialize;
 use tokio::task::block_in_place;
@@ -43,12 +44,22 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
         let base = Base::open_existing(&build.base)?;
         spec_file::facts(&base, &dataset::load_manifest(&base, &build.dataset)?)
     })?;
-    let mut request = asked.resolve(build, &facts)?;
     let Plan {
         feasible: known,
         findings,
         ..
     } = view.plan();
+    let wrong = findings
+        .confirmation
+        .as_ref()
+        .and_then(|found| found.wrong_reference);
+    let mut request = asked.resolve_after(build, &facts, wrong.is_some())?;
+    if let Some(wrong) = wrong {
+        note!(
+            "the stored confirmation has the wrong reference, and is replaced: {}",
+            speedup::fault(wrong)
+        );
+    }
     if let Some(format) = request
         .formats
         .iter()

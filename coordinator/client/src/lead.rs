@@ -10,6 +10,7 @@ mod model;
 pub mod python;
 pub mod reading;
 pub mod recipe;
+pub mod speedup;
 
 use crate::names::{Name, Names};
 use imgcalc_planning::confirm::Goal;
@@ -29,6 +30,9 @@ pub struct Summary {
     pub gain: String,
     /// The answer, in a few sentences.
     pub headline: String,
+    /// Where the speed-up comes from, and what it leaves out. It may be empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub breakdown: String,
     /// Reasons to distrust it.
     pub warnings: Vec<String>,
     /// The headings of a table. One that starts with `>` is above numbers.
@@ -60,7 +64,7 @@ impl Summary {
                 .map(faster::lead)
                 .or_else(|| estimate::lead(answer)),
         };
-        lead.map(|lead| recipe::add(lead, answer))
+        lead.map(|lead| speedup::add(recipe::add(lead, answer), answer))
     }
 
     /// With short names, for a reader.
@@ -76,6 +80,7 @@ impl Summary {
         let names = Names::of(answer);
         lead.names = names.within(&lead.headline);
         lead.headline = names.shorten(&lead.headline);
+        lead.breakdown = names.shorten(&lead.breakdown);
         let cells = lead.rows.iter_mut().flatten();
         for text in cells.chain(&mut lead.warnings).chain(&mut lead.notes) {
             *text = names.shorten(text);
@@ -99,7 +104,10 @@ fn gain(found: &Confirmation) -> String {
 
 /// What an answer without notes must add to its gain, or what the best guess would save. It may be empty.
 pub fn about_savings(found: &Confirmation) -> String {
-    if found.scaled || found.winner == Winner::Reference && found.best_guess.is_none() {
+    if found.scaled
+        || found.wrong_reference.is_some()
+        || found.winner == Winner::Reference && found.best_guess.is_none()
+    {
         return String::new();
     }
     let geometry = model::one_geometry(found);

@@ -33,7 +33,18 @@ impl LimitArgs {
             bytes: self.space,
             energy_uj: self.energy,
             min_accuracy: self.min_accuracy.map(|least| least.share(answer)).transpose()?,
+            needs_equal_training: matches!(self.min_accuracy, Some(MinAccuracy::BelowJpeg(_))),
         })
+    }
+
+    /// The same limits for the finalists of the confirmation. Relative ones refer to what that has measured for its reference.
+    pub fn confirmed_query(&self, answer: &Answer) -> anyhow::Result<Query> {
+        let mut query = self.query(answer)?;
+        query.time_us = self.time.and_then(|time| answer.confirmed_budget_us(time));
+        if let Some((least, reference)) = self.min_accuracy.zip(answer.confirmed_reference()) {
+            query.min_accuracy = Some(least.against(reference.accuracy));
+        }
+        Ok(query)
     }
 }
 
@@ -80,7 +91,7 @@ pub fn why_none_fits(answer: &Answer, query: Query) -> String {
             ..query
         })
         .first()
-        .and_then(|candidate| candidate.accuracy);
+        .and_then(|candidate| query.accuracy_of(candidate));
     if let (Some(least), Some(best)) = (query.min_accuracy, best)
         && best < least
     {

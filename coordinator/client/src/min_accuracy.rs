@@ -21,7 +21,7 @@ impl MinAccuracy {
     pub fn share(self, answer: &Answer) -> anyhow::Result<f64> {
         match self {
             MinAccuracy::Share(share) => Ok(share),
-            MinAccuracy::BelowJpeg(loss) => {
+            MinAccuracy::BelowJpeg(_) => {
                 let jpeg = answer.reference().and_then(|jpeg| jpeg.accuracy);
                 let jpeg = jpeg.with_context(|| {
                     format!(
@@ -30,8 +30,16 @@ impl MinAccuracy {
                         answer.build
                     )
                 })?;
-                Ok((jpeg - loss - ROUNDING).max(0.0))
+                Ok(self.against(jpeg))
             }
+        }
+    }
+
+    /// The minimum accuracy if JPEG files have this one.
+    pub fn against(self, jpeg: f64) -> f64 {
+        match self {
+            MinAccuracy::Share(share) => share,
+            MinAccuracy::BelowJpeg(loss) => (jpeg - loss - ROUNDING).max(0.0),
         }
     }
 }

@@ -3,8 +3,9 @@
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_planning::build::Build;
-use imgcalc_program::printable;
+use imgcalc_program::{note, printable};
 use imgcalc_shared::envelope;
+use imgcalc_shared::task::Task;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -48,6 +49,20 @@ pub fn read(path: &Path) -> anyhow::Result<Recorded> {
 }
 
 impl Recorded {
+    /// With a profile from before version 0.5.0, a build gets the rules of that time. It would otherwise need times that the file lacks.
+    pub fn limit_rules(&self, build: &mut Build) {
+        let is_unpacked = |record: &Record| matches!(&record.task, Task::ProfileFiles(task) if !task.packed);
+        if let Some(width) = &mut build.width
+            && self.records.iter().any(is_unpacked)
+        {
+            width.rules = None;
+            note!(
+                "the profile {} is from an earlier version, so the build follows that version's rules; export the profile of a new build to change that",
+                self.path.display()
+            );
+        }
+    }
+
     /// The results, if the build is for the hardware class on which they were measured.
     pub fn of(self, build: &Build) -> anyhow::Result<Vec<Record>> {
         anyhow::ensure!(

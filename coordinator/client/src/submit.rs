@@ -63,6 +63,9 @@ pub async fn submit(
     if let (Some(confirm), Some(_)) = (&mut build.confirm, &recorded) {
         confirm.hardware = timing_class(&source.overview().await?, &build.hardware);
     }
+    if let Some(recorded) = &recorded {
+        recorded.limit_rules(&mut build);
+    }
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = records {
         let record_json = to_wire(&records);

@@ -8,7 +8,7 @@ mod width;
 
 pub use amendment::Amendment;
 pub(crate) use classes::is_class;
-pub use width::Width;
+pub use width::{RULES, Width};
 
 use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
@@ -186,7 +186,8 @@ impl Build {
             Release::V0_4.when(self.table.is_some() || self.is_pinned),
             Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
             Release::V0_4.when(self.faster().is_some_and(|faster| faster.is_measured)),
-            V0_3.when(self.faster().is_some() || self.width.is_some()),
+            V0_3.when(self.faster().is_some()),
+            self.search_rules(),
             V0_3.when(
                 self.model
                     .as_ref()

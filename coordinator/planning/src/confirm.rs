@@ -14,6 +14,8 @@
 //! - [`search`]: a coarser search, for files without estimates and for confirmations without [`Reference`].
 //! - [`paired`]: the difference between two nets, with its bounds.
 //! - [`recall`]: what a model's classes may lose.
+//! - [`guard`]: the tests that keep a mean from hiding one of them.
+//! - [`gain`]: where a speed-up comes from.
 //! - [`result`]: the decisions, and what to use.
 //! - [`model`]: what differs for a model, which is never trained.
 //! - [`faster`]: students and variants that make a model faster.
@@ -24,7 +26,9 @@ pub mod cascade;
 pub mod curve;
 pub mod faster;
 pub mod field;
+pub mod gain;
 mod groups;
+pub(crate) mod guard;
 pub mod ladder;
 pub mod levers;
 pub mod mean;
@@ -139,12 +143,18 @@ pub struct Reference {
     /// Whether the rule of [`recall`] applies. It does not in a confirmation from before version 0.4.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub protects_classes: bool,
+    /// Whether [`guard`] tests a model's candidates, and students are calibrated. Neither is so before version 0.5.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub proves_repairs: bool,
     /// Whether the groups are of near-duplicates, so that each proves no more than one image.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub groups_count_once: bool,
     /// The mean size of those groups, for a trained detector. Its bootstrap does not know them, so its bounds are widened instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_size: Option<f64>,
+    /// The version of the planner; see [`crate::build::RULES`]. It may be later than the build's. `None` before version 0.5.0, and for a model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<Release>,
 }
 
 impl Goal {
@@ -161,8 +171,9 @@ impl Confirm {
     pub fn release(&self) -> Release {
         self.terms.map_or(Release::E82cca72, |terms| {
             Release::of_all([
-                Release::A55b8344,
+                terms.rules.unwrap_or(Release::A55b8344),
                 Release::V0_3.when(terms.has_details),
+                Release::V0_5.when(terms.proves_repairs),
                 Release::V0_4
                     .when(terms.protects_classes || terms.groups_count_once || self.recall.is_some()),
             ])
@@ -175,6 +186,7 @@ impl Confirm {
         Confirm {
             terms: self.terms.map(|terms| Reference {
                 protects_classes: terms.protects_classes || fresh.protects_classes(),
+                proves_repairs: terms.proves_repairs || fresh.proves_repairs(),
                 groups_count_once: terms.groups_count_once || fresh.groups_count_once(),
                 group_size: terms.group_size.or(fresh.terms.and_then(|own| own.group_size)),
                 ..terms
@@ -227,6 +239,11 @@ impl Confirm {
                 cores: other.cores,
                 link_gbit: other.link_gbit,
                 hardware: other.hardware.clone(),
+                // A correction of the reference replaces the earlier answer, so there is nothing to pick from.
+                terms: self.terms.map(|terms| Reference {
+                    rules: other.terms.and_then(|terms| terms.rules),
+                    ..terms
+                }),
                 ..self.clone()
             }
     }

@@ -2,6 +2,7 @@
 
 mod choice;
 pub mod early;
+pub mod gain;
 pub mod levers;
 
 pub use choice::{as_deployed, best_within, finalist_within};
@@ -68,19 +69,23 @@ impl Request<'_> {
         if self.all_images && found.train_images < self.splits.train {
             return None;
         }
+        // Files that were no finalist are trained like the reference, unless that lacks what a search has found.
+        let example = if found.has_two_recipes() {
+            &found.format
+        } else {
+            &found.reference
+        };
         let own = found
-            .finalists
-            .iter()
-            .chain([&found.reference])
-            .find(|one| one.name == storage);
-        // Files that were no finalist are trained like the reference.
-        let own = own.or(storage.format().is_none().then_some(&found.reference))?;
+            .contender(storage)
+            .or(storage.format().is_none().then_some(example))?;
+        let has_net_of_spec = found.has_two_recipes() && own.name == found.reference.name;
         Some(TrainedNet {
             storage: own.name,
             answers: confirmed_answers(self.build, results, own.task),
             net: found
                 .recipes
                 .as_ref()
+                .filter(|_| !has_net_of_spec)
                 .map_or(&self.build.net, |all| &all.used.net)
                 .clone(),
             task: own.task,

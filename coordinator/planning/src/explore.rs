@@ -117,6 +117,9 @@ pub struct Candidate {
     pub accuracy_low: Option<f64>,
     /// Upper end of the 95 % interval.
     pub accuracy_high: Option<f64>,
+    /// `accuracy` without what the chain's control has gained from inherited weights; `None` unless it has gained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accuracy_equal_training: Option<f64>,
     /// Whether `accuracy` was measured by a training.
     pub measured: bool,
     /// Whether it is that of a design's shared net instead.
@@ -140,6 +143,10 @@ pub struct Candidate {
 #[serde(deny_unknown_fields)]
 pub struct Baseline {
     pub files: Files,
+    /// The time to read a batch file by file, in µs per image. The other times are for reading it as one object, as a format's are.
+    /// `None` in builds from before version 0.5.0, whose times are all for reading file by file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unpacked_read_us: Option<f64>,
     /// Median inference time in µs per image when processed in batches.
     pub time_us: f64,
     /// The 95th percentile of the same time.
@@ -224,11 +231,22 @@ pub struct Query {
     pub energy_uj: Option<f64>,
     /// Minimum accuracy, 0 to 1.
     pub min_accuracy: Option<f64>,
+    /// Whether that minimum comes from a baseline, so that a format must reach it with as much training as the baseline had.
+    pub needs_equal_training: bool,
 }
 
 impl Query {
+    /// The accuracy that is compared with the minimum.
+    pub fn accuracy_of(&self, candidate: &Candidate) -> Option<f64> {
+        let discounted = candidate
+            .accuracy_equal_training
+            .filter(|_| self.needs_equal_training);
+        discounted.or(candidate.accuracy)
+    }
+
     /// Whether a format meets every limit. A format without an accuracy never meets a minimum accuracy.
     pub fn admits(&self, candidate: &Candidate) -> bool {
+        let accuracy = self.accuracy_of(candidate);
         self.time_us.is_none_or(|budget| candidate.time_us <= budget)
             && self.bytes.is_none_or(|budget| candidate.bytes <= budget)
             && self
@@ -236,7 +254,7 @@ impl Query {
                 .is_none_or(|budget| candidate.energy_uj.is_some_and(|energy| energy <= budget))
             && self
                 .min_accuracy
-                .is_none_or(|least| candidate.accuracy.is_some_and(|accuracy| accuracy >= least))
+                .is_none_or(|least| accuracy.is_some_and(|accuracy| accuracy >= least))
     }
 }
 
@@ -324,9 +342,14 @@ impl Answer {
     }
 }
 
-/// Inference times of the JPEG files that a net reads at the dataset's full size, in µs.
+/// Inference times of the JPEG files that a net reads at the dataset's full size, in µs. If the user's own files are among them, only
+/// those count, except in builds from before version 0.5.0.
 fn whole_times(baselines: &[Baseline]) -> impl Iterator<Item = f64> {
-    let whole = baselines.iter().filter(|baseline| baseline.files.is_whole_jpeg());
+    let source = baselines
+        .iter()
+        .find(|baseline| baseline.files == Files::Source && baseline.unpacked_read_us.is_some());
+    let counted = source.map_or(baselines, std::slice::from_ref);
+    let whole = counted.iter().filter(|baseline| baseline.files.is_whole_jpeg());
     whole.map(|baseline| baseline.time_us)
 }
 

@@ -18,7 +18,7 @@ pub enum TimeBudget {
 /// A measured time that a budget can refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reference {
-    /// The fastest full-size JPEG files.
+    /// The user's JPEG files with the spec's net, or without any, the fastest full-size JPEG files.
     Jpeg,
     /// The fastest format in the space, with the spec's net.
     Fastest,

@@ -19,10 +19,7 @@ impl Core {
         let id = build.id();
         build.versions = BuildVersions::new(self.versions_of_new_builds().into_owned());
         // Until all coordinators are upgraded, builds follow the rules that all of them know.
-        if self.state.format() < build.search_rules().ledger_format() {
-            build.width = None;
-            build.confirm.take_if(|confirm| confirm.is_implied);
-        }
+        build.limit_rules(self.state.format());
         build.is_pinned &= self.state.format() >= Release::V0_4.ledger_format();
         build.keep_students_of(self.state.builds().values().map(|stored| &stored.build));
         let effect = self.propose(Command::Submit {

@@ -385,7 +385,7 @@ impl World {
         if !self.healed && self.dice.chance(100) {
             let ask = Ask::Complete(lease.id, lease.token, Box::new(outcome));
             let wait = self.dice.between(1, 15_000);
-            self.after(wait, Event::Late(ask, number));
+            self.after(wait, Event::Late(ask.into(), number));
         }
     }
 }

@@ -46,7 +46,7 @@ pub(super) enum Event {
     Broken(u64, Caller),
     Worker(usize, u64),
     StartWorker(usize),
-    Late(Ask, usize),
+    Late(Box<Ask>, usize),
     Person(usize),
     Operator,
     Trouble,
@@ -199,7 +199,7 @@ impl World {
                 let (caller, peers) = (Caller::Detached, self.living_peers());
                 let peer = self.dice.pick(&peers);
                 self.trace ^= worker as u64;
-                self.call(caller, peer, ask, 10_000);
+                self.call(caller, peer, *ask, 10_000);
             }
             Event::Person(person) => self.wake_person(person),
             Event::Operator => self.operate(),

@@ -56,13 +56,30 @@ function basis({ measured, scored, guesses, score, accuracy }, at) {
   return guesses[at] ? `${known}, ${doubt}` : known;
 }
 
+const compared = (own, other, less, more) => (own <= other ? `${(other / own).toFixed(1)}× ${less}` : `${(own / other).toFixed(1)}× ${more}`);
+const finalistOf = (confirmation, format) => confirmation?.finalists.find(({ name }) => name === format);
+const Name = ({ name, format }) => html`<b class=${name === format ? 'format' : 'learned'} title=${format}>${name[0].toUpperCase() + name.slice(1)}</b>`;
+
+/** A finalist in a sentence, with the figures of its confirmation. */
+function Confirmed({ finalist, name, confirmation }) {
+  const { reference } = confirmation;
+  const isComparable = !confirmation.scaled && !confirmation.wrong_reference;
+  return html`<p class="answer" aria-live="polite">
+    <${Name} name=${name} format=${finalist.name} /> has an accuracy of <b>${percent(finalist.accuracy)}</b> in the confirmation <span>(${finalist.decision})</span>.
+    ${' '}An image takes <b>${time(finalist.time_us)}</b> and <b>${bytes(finalist.bytes)}</b> in a dataset${isComparable ? html`. That is
+    ${' '}<b>${compared(1, finalist.speedup, 'faster', 'slower')}</b> and <b>${compared(finalist.bytes, reference.bytes, 'smaller', 'larger')}</b>
+    ${' '}than your files with the spec's net (accuracy ${percent(reference.accuracy)}).` : '.'}
+  </p>`;
+}
+
 /** The best format in a sentence, compared with the reference. */
-function Sentence({ formats, at, name, reference }) {
+function Sentence({ formats, at, name, reference, confirmation }) {
+  const finalist = finalistOf(confirmation, formats.format[at]);
+  if (finalist) return html`<${Confirmed} finalist=${finalist} name=${name} confirmation=${confirmation} />`;
   const [accuracy, own] = [formats.accuracy[at], { time: formats.time_us[at], bytes: formats.bytes[at] }];
   const known = [basis(formats, at), interval(formats.accuracy_low[at], formats.accuracy_high[at])];
-  const compared = (own, other, less, more) => (own <= other ? `${(other / own).toFixed(1)}× ${less}` : `${(own / other).toFixed(1)}× ${more}`);
   return html`<p class="answer" aria-live="polite">
-    <b class=${name === formats.format[at] ? 'format' : 'learned'} title=${formats.format[at]}>${name[0].toUpperCase() + name.slice(1)}</b> ${accuracy == null
+    <${Name} name=${name} format=${formats.format[at]} /> ${accuracy == null
       ? 'has no known accuracy, because no format has been trained.'
       : html`has an estimated accuracy of <b>${percent(accuracy)}</b> <span>(${known.filter(Boolean).join(', ')})</span>.`}
     ${' '}An image takes <b>${time(own.time)}</b> and <b>${bytes(own.bytes)}</b> in a dataset${reference ? html`. That is
@@ -71,12 +88,18 @@ function Sentence({ formats, at, name, reference }) {
   </p>`;
 }
 
+/** The size of the user's own file. The picture that stands for it is sent as PNG, whose size says nothing about that. */
+function originalSize({ source_bytes: exact, source_bytes_mean: mean }) {
+  if (exact != null) return bytes(exact);
+  return mean == null ? 'size unknown' : `${bytes(mean)} on average`;
+}
+
 /** One image shown three ways: the original, in a given format, and as JPEG. */
 function Images({ id, build, format: chosen }) {
   const [image, setImage] = useState(0);
   // No images are loaded while a slider is moving.
   const format = useDebounced(chosen, 150);
-  const { value, problem } = useLive(`builds/${encodeURIComponent(id)}/images/${image}?stored=pixels,${format},jpeg-75`, 0);
+  const { value, problem } = useLive(`builds/${encodeURIComponent(id)}/images/${image}?stored=pixels,${format},jpeg-75&sources_first=true`, 0);
   const names = { pixels: 'original', 'jpeg-75': 'JPEG 75' };
   const move = by => value && setImage(image => (image + by + value.images) % value.images);
   return html`<section>
@@ -84,7 +107,7 @@ function Images({ id, build, format: chosen }) {
     <${Trouble} problem=${problem} />
     <div class="images">${(value?.shown ?? []).map(shown => html`<figure key=${shown.stored in names ? shown.stored : 'format'}>
       <img src=${`data:image/png;base64,${shown.png}`} alt=${`Image ${image + 1}, ${value.class}, ${names[shown.stored] ?? shortName(build.names, shown.stored)}`} />
-      <figcaption>${names[shown.stored] ?? shortName(build.names, shown.stored)}<br /><b>${bytes(shown.bytes)}</b></figcaption></figure>`)}</div>
+      <figcaption>${names[shown.stored] ?? shortName(build.names, shown.stored)}<br /><b>${shown.stored === 'pixels' ? originalSize(value) : bytes(shown.bytes)}</b></figcaption></figure>`)}</div>
     ${value && html`<div class="actions">
       <button type="button" onClick=${() => move(-1)}>Previous</button>
       <button type="button" onClick=${() => move(1)}>Next</button>
@@ -102,13 +125,20 @@ function Best({ data, pick, ranges, setRanges }) {
 }
 
 function Listed({ data, pick, ranges, setRanges }) {
-  const { formats, axes, found, chosen } = data;
+  const { formats, axes, found, chosen, confirmation } = data;
   const best = found.slice(0, ROWS);
+  const figures = at => {
+    const finalist = finalistOf(confirmation, formats.format[at]);
+    if (finalist) return [percent(finalist.accuracy), '–', `confirmation: ${finalist.decision}`, time(finalist.time_us), '–', bytes(finalist.bytes)];
+    return [
+      percent(formats.accuracy[at]), interval(formats.accuracy_low[at], formats.accuracy_high[at]) || '–',
+      formats.accuracy[at] == null ? '–' : basis(formats, at),
+      time(formats.time_us[at]) + (formats.doubtful[at] ? '?' : ''), time(formats.latency_us[at]), bytes(formats.bytes[at]),
+    ];
+  };
   const row = at => [
     html`<button type="button" class="link" aria-pressed=${at === chosen} onClick=${() => pick(at)}>${formats.format[at]}</button>`,
-    percent(formats.accuracy[at]), interval(formats.accuracy_low[at], formats.accuracy_high[at]) || '–',
-    formats.accuracy[at] == null ? '–' : basis(formats, at),
-    time(formats.time_us[at]) + (formats.doubtful[at] ? '?' : ''), time(formats.latency_us[at]), bytes(formats.bytes[at]),
+    ...figures(at),
   ];
   const table = useMemo(() => best.length > 0 && html`<${Table} caption=${`Best ${best.length} of ${found.length.toLocaleString()} formats within the budgets`} shown
     heads=${['format', '>accuracy', '>95 % interval', 'basis', '>time', '>one image', '>bytes']} rows=${best.map(row)} />`, [data]);
@@ -151,7 +181,7 @@ export function Explore({ id, build, reload, query }) {
   const isOpen = !isRanged && Object.values(limits).every(limit => limit === undefined);
   const at = formats ? formats.format.indexOf(picked ?? (isOpen ? build.confirmed : null)) : -1;
   const chosen = at >= 0 ? at : found[0];
-  const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
+  const best = useMemo(() => ({ formats, axes: axesOf, found, chosen, confirmation: data?.confirmation }), [found, chosen]);
   const pick = useCallback(at => setPicked(formats.format[at]), [formats]);
   if (!data && !problem) return html`<${Summary} id=${id} build=${build} reload=${reload} /><${Loading} id=${id} />`;
   // The build of a model has a confirmation, but no profiled formats.
@@ -189,7 +219,7 @@ export function Explore({ id, build, reload, query }) {
     <section>
       ${chosen === undefined
         ? html`<p class="answer" aria-live="polite">No format meets these budgets${isRanged ? ' within the selected ranges' : ''}. Relax one of them.</p>`
-        : html`<${Sentence} formats=${formats} at=${chosen} name=${shortName(build.names, formats.format[chosen])} reference=${reference} />`}
+        : html`<${Sentence} formats=${formats} at=${chosen} name=${shortName(build.names, formats.format[chosen])} reference=${reference} confirmation=${data.confirmation} />`}
       <div class="heading next">
         <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same query'} on the command line:
           ${' '}<code>imgcalc explore ${id}${(flags.length > 0 ? flags : ['--all']).map(flag => html` <span>${flag}</span>`)}</code></p>
@@ -216,6 +246,7 @@ export function Explore({ id, build, reload, query }) {
       <${Best} data=${best} pick=${pick} ranges=${ranges} setRanges=${select} />
       ${data.baselines.length > 0 && html`<${Table} caption="Baselines" shown ...${data.baseline_table} />`}
       <p class="quiet">Times were measured on ${data.hardware}, in batches of ${data.batch}.
+        ${data.confirmation && " Finalists show the figures of their confirmation. Budgets, charts and all other rows use the search's estimates for the spec's net."}
         ${!hasLimit('energy') && ' Energy was not measured, because the workers could not read their energy counters.'}
         ${formats.doubtful.includes(true) && ' A question mark means that other work was running, so the time may be too long.'}
         ${' '}<a href=${`api/${place}/report`} target="_blank" rel="noopener">Full report</a></p>

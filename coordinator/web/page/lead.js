@@ -5,7 +5,7 @@ import { Action, Table } from './parts.js';
 import { html, useState } from './vendor.js';
 
 /** @typedef {{ short: string, full: string }} Name */
-/** @typedef {{ gain?: string, headline: string, warnings: string[], heads: string[], rows: string[][], notes: string[], code?: string, names?: Name[] }} Words */
+/** @typedef {{ gain?: string, headline: string, breakdown?: string, warnings: string[], heads: string[], rows: string[][], notes: string[], code?: string, names?: Name[] }} Words */
 /** @typedef {{ summary: Words | null, names: Name[], confirming: boolean, lose: number | null, goal: string, tried: object | null }} Build */
 
 /**
@@ -30,6 +30,7 @@ export function Summary({ id, build, reload }) {
   return html`<section class="lead">
     <h2 class=${lead.gain && 'gain'}>${lead.gain ?? 'What to use'}</h2>
     <p class="headline">${withCode(lead.headline)}</p>
+    ${lead.breakdown && html`<p>${withCode(lead.breakdown)}</p>`}
     ${lead.warnings.map(warning => html`<p class="trouble">${withCode(warning)}</p>`)}
     ${lead.rows.length > 0 && html`<${Table} caption="The confirmation" heads=${lead.heads} rows=${lead.rows.map(row => row.map(withCode))} />`}
     ${named.map(({ short, full }) => html`<${Code} key=${full} title=${`Full name of ${short}`} text=${full} />`)}

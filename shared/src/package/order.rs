@@ -3,7 +3,7 @@
 use super::{Package, Precision};
 use crate::dataset::{ObjectRef, Subset};
 use crate::task::{Answers, Files, Storage};
-use crate::training::Net;
+use crate::training::{Net, Representation};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -20,8 +20,10 @@ pub struct Order {
     pub images: Subset,
     /// The images on which steps are chosen; empty if there is no choice.
     pub validation: Subset,
-    /// The files on which the last net is timed for comparison.
+    /// The files on which the spec's net is timed for comparison.
     pub reference: Files,
+    /// The spec's net and the form of its input, if a search has replaced it.
+    pub replaced_net: Option<(Net, Representation)>,
 }
 
 /// A trained net.
@@ -44,8 +46,12 @@ pub struct OrderedNet {
 pub struct Delivery {
     /// By net, then by precision.
     pub packages: Vec<Vec<Measured>>,
-    /// What the last net costs on the reference's files. Empty if that could not be measured.
+    /// What the spec's net costs on the reference's files. Empty if that could not be measured.
     pub reference: Vec<Cost>,
+    /// What [`Order::replaced_net`] costs in floats, on the input of the net that was asked for.
+    pub replaced_net: Option<Cost>,
+    /// What the package that was asked for costs in its last precision, if it gets the reference's files instead of its own input.
+    pub unconverted: Option<Cost>,
 }
 
 /// A package in a temporary file.

@@ -56,6 +56,9 @@ pub struct FilesTask {
     pub batch: u32,
     /// Hardware class that the profile is valid for.
     pub hardware: String,
+    /// Whether the files of a batch are read as one object, as the columns of a format are.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub packed: bool,
 }
 
 /// Measure training steps on made-up inputs of one shape at several batch sizes. `batch_size = "auto"` takes
@@ -176,12 +179,23 @@ impl Kind for FilesTask {
     }
 
     fn accepts(&self, outcome: &Outcome) -> bool {
-        matches!(outcome, Outcome::ProfileFiles { access } if is_possible(access))
+        let Outcome::ProfileFiles {
+            access,
+            unpacked_read_us,
+        } = outcome
+        else {
+            return false;
+        };
+        is_possible(access)
+            && unpacked_read_us.is_some() == self.packed
+            && unpacked_read_us.is_none_or(|us| us.is_finite() && us >= 0.0)
     }
 
     fn guess(&self, guess: &Guess) -> Outcome {
+        let access = guess.access(None);
         Outcome::ProfileFiles {
-            access: guess.access(None),
+            access,
+            unpacked_read_us: self.packed.then_some(access.batch.read.median_us),
         }
     }
 }

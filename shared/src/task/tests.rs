@@ -175,6 +175,7 @@ fn an_outcome_of_another_kind_is_not_accepted() {
         bytes: 1.0,
     };
     let outcome = Outcome::ProfileFiles {
+        unpacked_read_us: None,
         access: AccessProfile {
             batch: access,
             single: access,

@@ -3,7 +3,7 @@
 use crate::data::{Blocks, Input, Standardisation, upload};
 use crate::net::{Definition, Network, Pass};
 use crate::transfer::upload_slice;
-use crate::{EngineError, device};
+use crate::{EngineError, Predictor, device};
 use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Representation};
 use std::time::{Duration, Instant};
@@ -83,6 +83,22 @@ impl Execution {
             std::hint::black_box(detector.detect(&outputs)?);
         }
         Ok(outputs)
+    }
+}
+
+impl Predictor {
+    /// A net with its initial weights, for images of this shape. Only its time means anything.
+    pub fn untrained(
+        net: &Definition,
+        shape: InputShape,
+        blocks: Blocks,
+        representation: &Representation,
+        classes: u16,
+    ) -> Result<Self, EngineError> {
+        let mut network = Network::new(net, shape, classes, device::device())?;
+        network.fill_from_seed(0)?;
+        let input = measured_input(shape.values(), shape, blocks, representation, 1)?;
+        Ok(Predictor { network, input })
     }
 }
 

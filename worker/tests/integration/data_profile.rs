@@ -86,12 +86,13 @@ fn files_of_baselines_are_measured() {
         let task = Task::ProfileFiles(FilesTask {
             dataset: manifest.digest,
             files: files.parse().unwrap(),
+            packed: files != "jpeg-0",
             batch: 16,
             hardware: "any".into(),
         });
         let outcome = run(&base, &task, false).unwrap();
         assert!(task.accepts(&outcome), "{outcome:?}");
-        let Outcome::ProfileFiles { access } = outcome else {
+        let Outcome::ProfileFiles { access, .. } = outcome else {
             panic!("{outcome:?}");
         };
         sizes.push(access.batch.bytes);

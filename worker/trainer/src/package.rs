@@ -1,8 +1,8 @@
 //! Writes trained nets to packages, and measures those in the host's own code. `imgcalc deploy` starts this program to do so,
 //! because reading weights requires the engine.
 
-mod net;
-mod timing;
+pub(crate) mod net;
+pub(crate) mod timing;
 
 use anyhow::Context;
 use imgcalc_codec::codebook::Codebook;
@@ -13,11 +13,11 @@ use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::model::Source;
 use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order, OrderedNet};
 use imgcalc_shared::package::{Hex, Package, Precision};
-use imgcalc_shared::task::{Files, Storage};
+use imgcalc_shared::task::{Files, Input, Storage};
 use imgcalc_worker::onnx_runtime;
 use imgcalc_worker::stages::sample::as_files;
 use net::LoadedNet;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use timing::{Sent, Timed};
 
@@ -144,13 +144,36 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
         packages.push(each);
     }
     let mut reference: Vec<Cost> = Vec::new();
+    let mut unconverted = None;
+    let mut replaced_net = None;
     if let Some(runtime) = runtime {
         match on_reference(&order, &images) {
             Ok((files, sent)) => {
                 reference = vec![sent.cost()?; files.len()];
                 timed.extend(files.into_iter().map(|bytes| (bytes, sent.clone())));
+                if last.storage != Storage::Files(order.reference) {
+                    unconverted = Some(sent.cost()?);
+                    timed.push((timed[order.precisions.len() - 1].0.clone(), sent));
+                }
             }
-            Err(why) => note!("the net cannot be timed on JPEG files: {why:#}"),
+            Err(why) => note!("the spec's net cannot be timed on JPEG files: {why:#}"),
+        }
+        if let Some((net, representation)) = &order.replaced_net {
+            let loaded = LoadedNet::untrained(
+                &images.base,
+                &images.manifest,
+                net,
+                representation,
+                last.storage.input(),
+            );
+            match loaded.and_then(|loaded| loaded.float_file(&mut BTreeMap::new())) {
+                Ok(file) => {
+                    let sent = timed[0].1.clone();
+                    replaced_net = Some(sent.cost()?);
+                    timed.push((file, sent));
+                }
+                Err(why) => note!("the spec's net cannot be timed on {}: {why:#}", last.storage),
+            }
         }
         let runtime = runtime.with_threads(1);
         let timed = timed
@@ -160,15 +183,27 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
             .iter_mut()
             .flatten()
             .map(|one| &mut one.cost)
-            .chain(&mut reference);
+            .chain(&mut reference)
+            .chain(&mut unconverted)
+            .chain(&mut replaced_net);
         timing::in_turns(timed.collect::<anyhow::Result<_>>()?, costs.collect())?;
     }
-    Ok(Delivery { packages, reference })
+    Ok(Delivery {
+        packages,
+        reference,
+        replaced_net,
+        unconverted,
+    })
 }
 
-/// The last net for whole images, in each precision, and files to time it on.
+/// The spec's net for whole images, in each precision, and files to time it on.
 fn on_reference(order: &Order, images: &Images) -> anyhow::Result<(Vec<Vec<u8>>, Sent)> {
-    let net = LoadedNet::new(images, &order.nets[0])?.on_pixels(images.manifest.size)?;
+    let net = match &order.replaced_net {
+        Some((net, representation)) => {
+            LoadedNet::untrained(&images.base, &images.manifest, net, representation, Input::Pixels)?
+        }
+        None => LoadedNet::new(images, &order.nets[0])?.on_pixels(images.manifest.size)?,
+    };
     // The time does not depend on the calibration.
     Ok((
         net.files(&order.precisions, &images.sample[..1], &mut HashMap::new())?,

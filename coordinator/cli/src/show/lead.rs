@@ -37,6 +37,7 @@ pub(crate) fn brief(answer: &Answer) -> String {
     let top = text(&Summary {
         gain: lead.gain,
         headline: lead.headline,
+        breakdown: lead.breakdown,
         warnings: lead.warnings,
         ..Summary::default()
     });
@@ -98,7 +99,7 @@ fn text(lead: &Summary) -> String {
         .warnings
         .iter()
         .map(|warning| format!("\nWarning: {warning}"));
-    let top = lines(&lead.gain, &lead.headline) + &warnings.collect::<String>();
+    let top = lines(&lead.gain, &lines(&lead.headline, &lead.breakdown)) + &warnings.collect::<String>();
     let notes = lines(&lead.notes.join("\n"), &full_names(&lead.names));
     if lead.rows.is_empty() {
         return format!("{top}\n{notes}");

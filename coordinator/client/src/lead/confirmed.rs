@@ -7,7 +7,7 @@ use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::GROUPS_MIN;
 use imgcalc_planning::confirm::result::{Avif, Bottleneck, Confirmation, Contender, Decision, Winner};
 use imgcalc_program::printable;
-use imgcalc_shared::task::{Codec, Files, Storage};
+use imgcalc_shared::task::{Codec, Files, NetRuntime, Storage};
 
 pub(super) fn lead(found: &Confirmation) -> Summary {
     let measure = format!(">{}", found.measure);
@@ -213,6 +213,15 @@ fn notes(found: &Confirmation) -> Vec<String> {
     } else {
         Vec::from_iter(shown(found).map(|one| format!("{} for {}", stage(one), one.name))).join(", ")
     };
+    let runtime = found.runtime.map(|runtime| {
+        let how = match runtime {
+            NetRuntime::OnnxRuntime => "as packages in ONNX Runtime, with one thread as the device",
+            NetRuntime::Libtorch => {
+                "in libtorch, so a package may gain more or less; `imgcalc deploy` times that"
+            }
+        };
+        format!("Every batch was read in one request, and the nets ran {how}.")
+    });
     let times = format!(
         "Times are per image in batches of {} on {}, measured in alternation. Images/s is for one device with {} cores and \
          a link of {} Gbit/s; the limit is {}.",
@@ -228,6 +237,7 @@ fn notes(found: &Confirmation) -> Vec<String> {
         .chain(open)
         .chain(size)
         .chain([worst, training, times])
+        .chain(runtime)
         .collect()
 }
 
@@ -255,6 +265,9 @@ fn training(found: &Confirmation) -> String {
         )
     };
     let own = epochs(found.epochs, found.tuning_images);
+    if found.has_two_recipes() {
+        return format!("Every net had the same seeds and {own}.");
+    }
     let Some(first) = found.shared_epochs.map(|count| epochs(count, found.train_images)) else {
         return format!("Every net had the same initial weights, seeds and {own}.");
     };

@@ -47,8 +47,8 @@ pub(super) fn lead(answer: &Answer) -> Option<Summary> {
     let scaled = "The net saw your files at the dataset's size. If the import shrank them, the ratios include that saving, but its \
                   loss was not measured.";
     let control = answer.control.map(|control| {
-        format!("Starting from a denser format's weights changed the accuracy of {} by {:+.1} points. Formats are ranked without that effect, \
-             so a lower accuracy may come first.", control.format, 100.0 * control.gain)
+        format!("Starting from another format's weights changed the accuracy of {} by {:+.1} points. Formats are ranked without that effect, \
+             so a lower accuracy may come first, and a gain does not count against JPEG.", control.format, 100.0 * control.gain)
     });
     let is_source = reference.is_some_and(|(jpeg, _)| !matches!(jpeg.files, Files::Encoded(_)));
     Some(Summary {
@@ -69,6 +69,7 @@ fn gain(answer: &Answer) -> Option<String> {
     let jpeg = answer.reference()?;
     let query = Query {
         min_accuracy: Some(jpeg.accuracy? - LOSE),
+        needs_equal_training: true,
         ..Query::default()
     };
     let smallest = answer.cheapest(query, |one| one.bytes)?;
@@ -136,6 +137,13 @@ pub fn accuracy_words(candidate: &Candidate) -> String {
         let how = crate::candidate::ranked(candidate).unwrap_or(how.into());
         words += &format!(", {how}: {:.1}–{:.1}", 100.0 * low, 100.0 * high);
     }
+    if candidate.accuracy_equal_training.is_some() && candidate.accuracy_equal_training != candidate.accuracy
+    {
+        words += &format!(
+            ", about {} with equal training",
+            percent(candidate.accuracy_equal_training)
+        );
+    }
     if candidate.beats_guessing == Some(false) {
         words += ", not clearly better than guessing";
     }
@@ -145,6 +153,7 @@ pub fn accuracy_words(candidate: &Candidate) -> String {
 fn cheapest(answer: &Answer, least: f64, jpeg: Option<&Baseline>) -> Option<String> {
     let query = Query {
         min_accuracy: Some(least),
+        needs_equal_training: true,
         ..Query::default()
     };
     both(answer, query, jpeg)
@@ -197,4 +206,54 @@ fn baselines(answer: &Answer, least: f64, jpeg: &Baseline) -> String {
                 compared(one.bytes, jpeg.bytes, SIZE)
             )
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_planning::build::Build;
+    use imgcalc_planning::chain::Strategy;
+    use imgcalc_planning::plan::testing;
+    use imgcalc_shared::task::{Outcome, Start, Task};
+
+    #[test]
+    fn no_chain_credits_longer_training_to_a_format() {
+        let short = Build {
+            buckets_sampled: 2,
+            formats_per_bucket: 2,
+            ..testing::build()
+        };
+        let mut in_segments = short.clone();
+        in_segments.width.as_mut().unwrap().keeps_segments = true;
+        let from_densest = Build {
+            strategy: Strategy::FromDensest,
+            ..short.clone()
+        };
+        for build in [
+            short,
+            in_segments,
+            from_densest,
+            testing::embedding(true),
+            testing::build(),
+        ] {
+            let outcome = |task: &Task| {
+                let mut outcome = testing::outcome(task);
+                if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
+                    trained.accuracy = match (task.input.family(), task.start) {
+                        (None, _) => 0.592,
+                        (Some(_), Start::Scratch) => 0.537,
+                        (Some(_), _) => 0.588,
+                    };
+                }
+                Some(outcome)
+            };
+            let answer = testing::run_with(&build, |_| 0, outcome).0.answer(&build);
+            assert!((answer.control.unwrap().gain - 0.051).abs() < 1e-9);
+            let headline = lead(&answer).unwrap().headline;
+            assert!(
+                headline.starts_with("Estimate: no format is within 1 point"),
+                "{headline}"
+            );
+        }
+    }
 }

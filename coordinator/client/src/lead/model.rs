@@ -36,10 +36,11 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     Summary {
         confirmed: true,
         gain: gain(found),
+        breakdown: String::new(),
         headline: headline(found) + &about_classes(found, model),
         warnings: [
             warnings(found, model),
-            classes::unprotected(model.protection.as_ref())
+            classes::unprotected(found.used().comparison.as_ref().and(model.protection.as_ref()))
                 .into_iter()
                 .collect(),
             about_accuracy(

@@ -3,6 +3,7 @@
 use super::Summary;
 use crate::units::{self, percent};
 use imgcalc_planning::confirm::recipe::{Recipe, Recipes};
+use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::explore::Answer;
 
 pub(super) fn add(mut lead: Summary, answer: &Answer) -> Summary {
@@ -12,7 +13,15 @@ pub(super) fn add(mut lead: Summary, answer: &Answer) -> Summary {
     let used = described(&recipes.used);
     let format = recipes.format;
     let reasons = reasons(recipes);
-    if lead.confirmed || !recipes.used.is_found() {
+    if answer
+        .confirmation
+        .as_ref()
+        .is_some_and(Confirmation::has_two_recipes)
+    {
+        lead.headline += &format!(
+            " Your files were tested with the spec's own net and settings, and all candidates with {used}. {reasons}"
+        );
+    } else if lead.confirmed || !recipes.used.is_found() {
         lead.headline += &format!(" This is for {used}. {reasons}");
     } else {
         lead.gain.clear();
@@ -22,7 +31,10 @@ pub(super) fn add(mut lead: Summary, answer: &Answer) -> Summary {
         lead.notes
             .push("The estimates for other formats are for the spec's own net and settings.".into());
     }
-    if let Some((found, most)) = answer.confirmation.as_ref().zip(recipes.time_us_max)
+    let nets = answer.nets.as_ref().filter(|nets| nets.best.is_some());
+    let budget = nets.map_or_else(|| answer.hyper.as_ref()?.time, |nets| nets.time);
+    if let Some(found) = &answer.confirmation
+        && let Some(most) = budget.and_then(|budget| answer.confirmed_budget_us(budget))
         && found.used().speed.time_us > most
         && found.used().name.format() != Some(format)
     {

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Build;
 
+/// The version of the planner that new builds and confirmations get: the last release that changed which tasks they have.
+pub const RULES: Release = Release::V0_5;
+
 /// The most steps of a bisection that run at once. Each further one doubles the work.
 const LOOKAHEAD_MAX: u32 = 3;
 
@@ -17,6 +20,9 @@ pub struct Width {
     pub workers: u16,
     /// Whether the spec states the number of the chain's segments.
     pub keeps_segments: bool,
+    /// See [`Build::search_rules`]. `None` in builds of versions 0.3.0 and 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<Release>,
 }
 
 impl Width {
@@ -40,7 +46,23 @@ impl Build {
 
     /// The release whose rules its searches follow, so that a stored build keeps its tasks.
     pub fn search_rules(&self) -> Release {
-        Release::V0_3.when(self.width.is_some())
+        self.width
+            .map_or(Release::Af1066c7, |width| width.rules.unwrap_or(Release::V0_3))
+    }
+
+    /// Gives up the rules that coordinators with this format of the ledger do not know.
+    pub fn limit_rules(&mut self, ledger_format: u32) {
+        let is_unknown = |rules: &mut Release| rules.ledger_format() > ledger_format;
+        if let Some(width) = &mut self.width {
+            width.rules.take_if(is_unknown);
+        }
+        if let Some(terms) = self.confirm.as_mut().and_then(|request| request.terms.as_mut()) {
+            terms.rules.take_if(is_unknown);
+        }
+        if self.search_rules().ledger_format() > ledger_format {
+            self.width = None;
+            self.confirm.take_if(|request| request.is_implied);
+        }
     }
 
     /// What predicts the formats that it has not trained: see [`PerformanceModel::fit`].

@@ -2,6 +2,7 @@
 //! interface.
 
 use super::curve::EqualAccuracy;
+use super::gain::{SpeedupParts, WrongReference};
 use super::model::ModelFindings;
 use super::paired::Score;
 use super::recall::ClassCheck;
@@ -12,7 +13,7 @@ use crate::performance::measured;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::release::Release;
-use imgcalc_shared::task::{Answers, ImageBytes, Storage, TaskId};
+use imgcalc_shared::task::{Answers, ImageBytes, NetRuntime, Storage, TaskId};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 
@@ -111,9 +112,17 @@ pub struct Confirmation {
     /// `None` unless the build has a model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<ModelFindings>,
-    /// What all nets were trained with, after a search over nets or hyper-parameters.
+    /// What the finalists were trained with, after a search over nets or hyper-parameters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipes: Option<Recipes>,
+    /// What ran the nets while they were timed. `None` for a model, and before version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runtime: Option<NetRuntime>,
+    /// The time to read the reference file by file, in µs per image. `None` in the same cases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unpacked_read_us: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wrong_reference: Option<WrongReference>,
 }
 
 /// Whether AVIF competed.
@@ -197,6 +206,12 @@ pub struct Speed {
     pub speedup: f64,
     pub speedup_low: f64,
     pub speedup_high: f64,
+    /// `None` for the reference, for a model, and before version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speedup_parts: Option<SpeedupParts>,
+    /// The part of the time that reading takes.
+    #[serde(default)]
+    pub read_us: f64,
     /// The rate of one device when all stages work at the same time.
     pub images_per_second: f64,
     pub limited_by: Bottleneck,
@@ -329,6 +344,8 @@ impl Speed {
             time_us: median(InferenceTime::total_us),
             speedup: ratios[ratios.len() / 2],
             speedup_low: ratios[0],
+            speedup_parts: None,
+            read_us: median(|time| time.read_us),
             speedup_high: ratios[ratios.len() - 1],
             images_per_second: 1e6 / slowest_us,
             limited_by,
@@ -378,6 +395,22 @@ impl Contender {
 }
 
 impl Confirmation {
+    /// Whether the finalists have a found net or found settings, and the reference has the spec's.
+    pub fn has_two_recipes(&self) -> bool {
+        self.recipes
+            .as_ref()
+            .is_some_and(|recipes| recipes.used.is_found())
+            && self.wrong_reference.is_none()
+    }
+
+    /// The finalist or the reference with this name.
+    pub fn contender(&self, name: Storage) -> Option<&Contender> {
+        self.finalists
+            .iter()
+            .chain([&self.reference])
+            .find(|contender| contender.name == name)
+    }
+
     /// What it recommends.
     pub fn used(&self) -> &Contender {
         match (self.winner, &self.rival) {

@@ -24,6 +24,7 @@ pub fn as_deployed(build: &Build, plan: &Plan) -> Answer {
     {
         own.accuracy = Some(recipes.used.accuracy);
         own.rank = None;
+        own.accuracy_equal_training = None;
         own.measured = true;
     }
     answer

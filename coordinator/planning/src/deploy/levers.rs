@@ -3,6 +3,7 @@
 use super::confirmed_answers;
 use crate::build::Build;
 use crate::confirm::cascade::{Candidate, Cascade, Step, WORTHWHILE, choose, mean_cost};
+use crate::confirm::gain::median_ratio;
 use crate::confirm::levers::Check;
 use crate::confirm::paired::Score;
 use crate::confirm::result::Confirmation;
@@ -35,7 +36,7 @@ pub struct LossLimit {
 
 #[derive(Debug, Serialize)]
 pub struct Levers {
-    /// JPEG files first, then the format with more and more levers. The last row is what was deployed.
+    /// The spec's net on JPEG files first, then the format with more and more levers. The last row is what was deployed.
     #[serde(rename = "levers")]
     pub rows: Vec<Row>,
     /// What the differences are from.
@@ -356,13 +357,7 @@ fn together(costs: &[&Cost], reached: &[f64], are_nested: bool) -> Cost {
 
 /// One time divided by the other in the same round.
 fn ratio(one: &Cost, other: &Cost) -> Option<f64> {
-    median(
-        one.times_us
-            .iter()
-            .zip(&other.times_us)
-            .map(|(one, other)| one / other)
-            .collect(),
-    )
+    median_ratio(one.times_us.iter().copied(), other.times_us.iter().copied())
 }
 
 fn median(mut figures: Vec<f64>) -> Option<f64> {

@@ -96,12 +96,16 @@ fn what_is_better_than_the_spec_is_confirmed_timed_and_deployed() {
             gains.map(|gain| gain > 0.0)
         );
         let is_like_it = |task: &TrainTask| task.net == used.net && task.hyper == used.hyper;
-        let mut everyone = found.finalists.iter().chain([&found.reference]);
+        let reference = training(&ended, found.reference.task);
+        assert_eq!((&reference.net, &reference.hyper), (&build.net, &build.scratch));
+        let mut everyone = found.finalists.iter();
         assert!(found.rival.is_some() && everyone.all(|one| is_like_it(training(&ended, one.task))));
         for planned in &ended.tasks {
             match &planned.task {
-                Task::ProfileAlternating(task) => assert_eq!(task.net, used.net),
-                Task::Evaluate(task) => assert_eq!(task.net, used.net),
+                Task::ProfileAlternating(task) => {
+                    assert_eq!([task.pairs()[0].1, task.pairs()[1].1], [&build.net, &used.net])
+                }
+                Task::Evaluate(task) => assert_eq!(task.net, training(&ended, task.weights).net),
                 _ => {}
             }
         }
@@ -119,6 +123,11 @@ fn what_is_better_than_the_spec_is_confirmed_timed_and_deployed() {
             .confirmed(&results, found, Storage::Format(recipes.format))
             .unwrap();
         assert_eq!((&packaged.net, packaged.task), (&used.net, recipes.used.task));
+        let other_files = Storage::Files("jpeg-13".parse().unwrap());
+        for (storage, net) in [(found.reference.name, &build.net), (other_files, &used.net)] {
+            let packaged = request.confirmed(&results, found, storage).unwrap();
+            assert_eq!([&packaged.net, &training(&ended, packaged.task).net], [net; 2]);
+        }
         assert_eq!(finalist_within(found, within(1e6)), found.format.name.format());
         assert_eq!(finalist_within(found, within(0.1)), None);
         let fast = best_within(&as_deployed(&build, &ended), within(500.0)).map(|one| one.format);

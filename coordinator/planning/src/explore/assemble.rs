@@ -41,6 +41,8 @@ pub struct Findings {
     pub execute: BTreeMap<InputShape, ExecuteProfile>,
     /// Access profiles of the baselines, in the order in which the build lists them.
     pub files: Vec<(Files, AccessProfile)>,
+    /// See [`Baseline::unpacked_read_us`].
+    pub unpacked_read_us: BTreeMap<Files, f64>,
     /// The measured batch size for trainings. `None` until it is known, or if it is not measured at all.
     pub batch: Option<u32>,
     /// The buckets, once all profiles have finished.
@@ -154,6 +156,13 @@ impl Findings {
             .flat_map(|buckets| buckets.iter().map(|(index, format)| (format, index)))
             .collect();
 
+        let roots = self.chain.iter().filter(|trained| trained.link.parent.is_none());
+        let roots: Vec<Format> = roots.map(|trained| trained.link.format).collect();
+        let head_start = self
+            .control
+            .map(|control| control.gain)
+            .filter(|gain| *gain > 0.0);
+
         let candidate = |&format: &Format| {
             let (access, execute) = (self.access.get(&format)?, self.execute.get(&build.shape(format))?);
             let parts = InferenceTime::median(&access.batch, &execute.batch);
@@ -178,6 +187,13 @@ impl Findings {
                 accuracy: best.map(|prediction| prediction.accuracy),
                 accuracy_low: interval.map(|prediction| prediction.low),
                 accuracy_high: interval.map(|prediction| prediction.high),
+                accuracy_equal_training: best.zip(head_start).map(|(best, gain)| {
+                    if roots.contains(&format) {
+                        best.accuracy
+                    } else {
+                        (best.accuracy - gain).max(0.0)
+                    }
+                }),
                 measured: found.is_some(),
                 scored: scored.is_some(),
                 score: own_scores.get(&format).copied(),
@@ -277,6 +293,7 @@ impl Findings {
             let parts = InferenceTime::median(&access.batch, &execute.batch);
             Some(Baseline {
                 files: *files,
+                unpacked_read_us: self.unpacked_read_us.get(files).copied(),
                 time_us: parts.total_us(),
                 time_us_p95: InferenceTime::p95(&access.batch, &execute.batch).total_us(),
                 latency_us: InferenceTime::median(&access.single, &execute.single).total_us(),

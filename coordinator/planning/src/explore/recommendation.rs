@@ -1,8 +1,10 @@
 //! The recommended format for each of several budgets.
 
 use super::{Answer, Candidate, Query};
+use crate::confirm::result::Contender;
 use crate::embedding::best_within;
 use crate::time_budget::{References, TimeBudget};
+use imgcalc_shared::task::{Files, Storage};
 
 /// One budget and the format recommended for it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -19,6 +21,27 @@ impl Answer {
     pub fn references(&self) -> References {
         let formats = self.candidates.iter().map(|candidate| candidate.time_us);
         References::among(formats, super::whole_times(&self.baselines))
+    }
+
+    /// The confirmation's reference, if it has measured the user's own net and files.
+    pub fn confirmed_reference(&self) -> Option<&Contender> {
+        let found = self.confirmation.as_ref()?;
+        (found.runtime.is_some() && found.reference.name == Storage::Files(Files::Source))
+            .then_some(&found.reference)
+    }
+
+    /// A budget in µs, for comparison with the confirmation's times. Those may come from another runtime or machine than the profile's,
+    /// so a multiple is scaled by how the reference's time differs.
+    pub fn confirmed_budget_us(&self, budget: TimeBudget) -> Option<f64> {
+        let references = self.references();
+        let confirmed = self
+            .confirmation
+            .as_ref()
+            .filter(|found| budget.is_relative() && found.runtime.is_some() && !found.scaled);
+        let scale = confirmed
+            .zip(references.jpeg_us)
+            .map_or(1.0, |(found, jpeg_us)| found.reference.speed.time_us / jpeg_us);
+        Some(scale * budget.us(&references)?)
     }
 
     /// The formats that an embedding recommends and that have no accuracy, within the limits and best first.

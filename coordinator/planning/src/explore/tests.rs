@@ -18,6 +18,7 @@ fn candidate(format: &str, time_us: f64, bytes: f64, accuracy: f64) -> Candidate
         parts,
         doubtful: false,
         energy_uj: None,
+        accuracy_equal_training: None,
         bytes,
         image_bytes: bytes,
         accuracy: Some(accuracy),

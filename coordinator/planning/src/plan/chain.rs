@@ -20,6 +20,7 @@ use crate::chain::{Link, Strategy, extend};
 use crate::embedding::EmbeddingSearch;
 use crate::explore::TrainedLink;
 use imgcalc_shared::format::{Format, spread};
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Input, Outcome, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +42,8 @@ struct Rounds<'d, 'a> {
     tracks: Vec<Track>,
     /// Formats of all rounds so far, whether or not their training succeeded.
     given: BTreeSet<Format>,
+    /// Whether a control is still to be planned.
+    needs_control: bool,
 }
 
 /// The trainings of one strategy.
@@ -50,6 +53,8 @@ struct Track {
     /// Formats in the order in which they are trained, excluding those that failed permanently.
     formats: Vec<Format>,
     tasks: BTreeMap<Format, TaskId>,
+    /// Every link so far, whether or not its training succeeded.
+    links: Vec<Link>,
 }
 
 /// Plans as many rounds as the results allow. Every profile must have finished.
@@ -62,6 +67,7 @@ pub(super) fn plan(draft: &mut Draft) -> Chain {
         draft,
         tracks: tracks(build),
         given: BTreeSet::new(),
+        needs_control: build.always_has_control(),
     };
     let mut chain = match (&build.design, &build.embedding, &build.sensitivity) {
         (Some(design), ..) => {
@@ -78,9 +84,24 @@ pub(super) fn plan(draft: &mut Draft) -> Chain {
         (None, None, None) if follows_curve(build, &buckets) => rounds.along_curve(&buckets),
         (None, None, None) => rounds.sample(&buckets),
     };
+    if chain.rounds_left == 0 || chain.complete {
+        rounds.add_control(&mut chain);
+    } else {
+        chain.expected += usize::from(rounds.needs_control && chain.expected > 1);
+    }
+    chain.sampled = chain.complete;
     rounds.refine(&buckets, &mut chain);
     draft.findings.buckets = Some(buckets);
     chain
+}
+
+impl Build {
+    /// Whether any link that inherits weights calls for a control. Before version 0.5.0, only a long chain along the curve had one.
+    fn always_has_control(&self) -> bool {
+        self.search_rules() >= Release::V0_5
+            && self.strategy != Strategy::Scratch
+            && self.sensitivity.is_none()
+    }
 }
 
 /// Whole buckets, and the chain in segments, are sampled as published.
@@ -124,6 +145,7 @@ fn tracks(build: &Build) -> Vec<Track> {
         stage,
         formats: Vec::new(),
         tasks: BTreeMap::new(),
+        links: Vec::new(),
     };
     let compared = build.compared.iter();
     let compared = compared.map(|&strategy| track(strategy, Stage::Compared));
@@ -185,6 +207,7 @@ impl Rounds<'_, '_> {
         let first = spine(buckets, expected);
         let control = Control::format_of(&first, expected)
             .filter(|_| self.draft.build.strategy == Strategy::DenseToSparse);
+        self.needs_control &= control.is_none();
         let has_curve =
             self.round_of(1, &first, buckets) & control.is_none_or(|format| self.repeat(format, 0));
         self.draft.findings.control = self.control();
@@ -205,6 +228,18 @@ impl Rounds<'_, '_> {
             complete,
             sampled: complete,
             rounds_left: usize::from(!has_curve),
+        }
+    }
+
+    /// Repeats one of the links so far from scratch, unless there is a control already. It does not wait for them.
+    fn add_control(&mut self, chain: &mut Chain) {
+        if self.needs_control
+            && let Some(format) = Control::link_among(&self.tracks[0].links)
+        {
+            self.needs_control = false;
+            chain.expected += 1;
+            chain.complete &= self.repeat(format, 0);
+            self.draft.findings.control = self.control();
         }
     }
 
@@ -330,6 +365,7 @@ impl Rounds<'_, '_> {
                 findings.sampled.push((bucket, number));
             }
             chain.complete = self.track_round(0, number, &formats);
+            self.add_control(chain);
         }
     }
 
@@ -389,6 +425,7 @@ impl Rounds<'_, '_> {
     /// Plans one link of a track and returns its state.
     fn link(&mut self, index: usize, link: Link, number: usize) -> Readiness {
         let track = &mut self.tracks[index];
+        track.links.push(link);
         let missing = match track.stage {
             Stage::Chain => format!("the training of {}", link.format),
             Stage::Profile

@@ -9,6 +9,7 @@ mod judge;
 mod ladders;
 mod model;
 mod sides;
+mod times;
 
 use super::draft::Draft;
 use super::{Stage, Work, design, recipe, training};
@@ -140,7 +141,11 @@ impl<'a> Confirming<'_, 'a> {
         let mut files = self.rivals();
         self.ahead.formats = self.expected(Side::Formats, formats.as_ref().ok());
         self.ahead.files = self.expected(Side::Files, files.as_ref().ok());
-        if self.request.release() >= Release::A55b8344 && self.request.trainings > 0 {
+        // With another recipe than the reference's, nearly lossless files are no safe first test, and their failure would end all tests.
+        if self.request.release() >= Release::A55b8344
+            && self.request.trainings > 0
+            && !self.has_two_recipes()
+        {
             let first = nearly_lossless(self.draft.build.channels);
             // Planned now, because it does not wait for the search.
             let _ = self.nets(first, false);
@@ -319,8 +324,18 @@ impl<'a> Confirming<'_, 'a> {
         })
     }
 
+    /// Whether the finalists get a found recipe while the reference keeps the spec's. Before version 0.5.0, it got the found one too.
+    fn has_two_recipes(&self) -> bool {
+        self.request.release() >= Release::V0_5 && self.draft.found_training().is_some()
+    }
+
+    fn keeps_recipe_of_spec(&self, storage: Storage) -> bool {
+        self.has_two_recipes() && storage == Storage::Files(self.draft.build.reference())
+    }
+
     /// Plans an equal training, with the build's seed increased by `seed`. Fails if it was abandoned.
     fn train(&mut self, storage: Storage, seed: u64) -> Result<TaskId, Pending> {
+        let keeps_recipe_of_spec = self.keeps_recipe_of_spec(storage);
         let draft = &mut *self.draft;
         let missing = || Pending::Missing(format!("the training on {storage}"));
         let columns = storage.format().map(|format| draft.columns_of(format));
@@ -329,8 +344,10 @@ impl<'a> Confirming<'_, 'a> {
         }
         let has_strong_rivals = self.request.release() >= Release::A55b8344;
         let mut parent = None;
-        // A design's shared net has the spec's layers and settings, so a found recipe is trained in full instead.
-        let mut task = if let Some(found) = draft.found_training() {
+        // A design's shared net has the spec's layers and settings, so a found recipe is trained in full instead, and so is its reference.
+        let mut task = if keeps_recipe_of_spec {
+            training(draft.build, storage.input(), None, draft.findings.batch)
+        } else if let Some(found) = draft.found_training() {
             Task::Train(recipe::on_input(draft.build, found, storage.input()))
         } else {
             parent = design::parent(draft, storage.input(), has_strong_rivals);
@@ -391,7 +408,11 @@ impl<'a> Confirming<'_, 'a> {
             dataset: build.dataset,
             images,
             input: storage.input(),
-            net: self.draft.net(),
+            net: if self.keeps_recipe_of_spec(storage) {
+                build.net.clone()
+            } else {
+                self.draft.net()
+            },
             weights,
             threads: build.threads,
             names,

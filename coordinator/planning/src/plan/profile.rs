@@ -8,6 +8,7 @@ use crate::design::Design;
 use crate::explore::{Findings, best_batch};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, by_family};
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{AccessTask, ExecuteTask, FilesTask, Outcome, StepsTask, Task};
 use imgcalc_shared::training::{InputShape, Net};
 use std::collections::BTreeSet;
@@ -96,6 +97,7 @@ fn tasks(build: &Build, feasible: &[Format], class: &str) -> Vec<Task> {
             dataset: build.dataset,
             files,
             batch: build.batch,
+            packed: build.search_rules() >= Release::V0_5,
             hardware: class.into(),
         })
     });
@@ -210,7 +212,16 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
         (Outcome::ProfileExecute(profile), _) => {
             findings.execute.insert(profile.shape, *profile);
         }
-        (Outcome::ProfileFiles { access }, Task::ProfileFiles(FilesTask { files, .. })) => {
+        (
+            Outcome::ProfileFiles {
+                access,
+                unpacked_read_us,
+            },
+            Task::ProfileFiles(FilesTask { files, .. }),
+        ) => {
+            findings
+                .unpacked_read_us
+                .extend(unpacked_read_us.map(|us| (*files, us)));
             findings.files.push((*files, *access))
         }
         (Outcome::ProfileTraining { rows }, _) => findings.batch = best_batch(rows),

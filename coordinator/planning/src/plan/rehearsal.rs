@@ -213,12 +213,16 @@ mod tests {
 
         let many_rounds = rehearse(&build(quants(600), 500, 1), &count).unwrap();
         assert!(many_rounds.is_simplified && many_rounds.plan.complete);
-        assert_eq!(many_rounds.plan.progress(Stage::Chain), (500, 500));
+        assert_eq!(
+            many_rounds.plan.progress(Stage::Chain),
+            (501, 501),
+            "with the control"
+        );
 
         steps.set(0);
         let long_chain = rehearse(&build(quants(100), 2, 50), &count).unwrap();
         assert!(!long_chain.is_simplified && long_chain.plan.complete);
-        assert_eq!(long_chain.plan.progress(Stage::Chain), (100, 100));
+        assert_eq!(long_chain.plan.progress(Stage::Chain), (101, 101));
 
         let refused = rehearse(&build(quants(10_001), 1, 10_001), &|| false);
         assert_eq!(refused.err(), Some(Unrehearsed::Trainings(10_001)));

@@ -81,6 +81,12 @@ fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Fi
     recommended.or_else(|| {
         let mut before = findings.clone();
         before.chain.retain(|link| !is_refinement(link.round));
+        before.control.take_if(|control| {
+            before
+                .chain
+                .iter()
+                .all(|trained| trained.link.format != control.format)
+        });
         Some(before.answer(build, feasible).within(query).first()?.format)
     })
 }

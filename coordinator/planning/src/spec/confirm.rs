@@ -86,6 +86,16 @@ impl ConfirmSpec {
 
     /// The confirmation of a build on this dataset.
     pub fn resolve(&self, build: &Build, dataset: &DatasetFacts) -> Result<Confirm, FieldError> {
+        self.resolve_after(build, dataset, false)
+    }
+
+    /// The same, given whether the build's latest confirmation has a wrong reference. It is then replaced even by an equal request.
+    pub fn resolve_after(
+        &self,
+        build: &Build,
+        dataset: &DatasetFacts,
+        is_wrong: bool,
+    ) -> Result<Confirm, FieldError> {
         self.check()?;
         ensure(
             build.model.is_some() || dataset.source.class_names != [UNLABELLED],
@@ -130,7 +140,7 @@ impl ConfirmSpec {
             request.search_images = searched;
         }
         // The same request keeps its answer, also one from an earlier release.
-        if build.confirmation() != Some(&request) {
+        if is_wrong || build.confirmation() != Some(&request) {
             let mut terms = terms(dataset, request.avif);
             if terms.groups_count_once && build.net.detector().is_some() {
                 let images = dataset.splits.total();
@@ -143,6 +153,8 @@ impl ConfirmSpec {
                 counts_changes: setup.outputs.is_empty()
                     && build.faster().is_none_or(|faster| faster.labels.is_empty()),
                 has_details: true,
+                rules: None,
+                proves_repairs: true,
                 protects_classes: setup.model.answer().has_classes() && request.recall != Some(0.0),
                 are_frames: dataset.source.are_frames,
                 ..terms
@@ -276,7 +288,9 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
         has_details: false,
         are_frames: false,
         protects_classes: false,
+        proves_repairs: false,
         group_size: None,
+        rules: Some(crate::build::RULES),
         groups_count_once: source.near_duplicates > 0
             && (!source.has_named_groups
                 || source.near_duplicates >= dataset.splits.total() / IMAGES_PER_COPY),

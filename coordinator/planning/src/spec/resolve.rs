@@ -277,6 +277,7 @@ impl Spec {
             width: Some(Width {
                 workers: self.workers.count,
                 keeps_segments: self.chain.segments.is_some(),
+                rules: Some(crate::build::RULES),
             }),
         };
         let confirm = self.confirm.as_ref().map(|spec| spec.resolve(&build, dataset));

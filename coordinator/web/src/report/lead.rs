@@ -42,7 +42,7 @@ pub(super) fn section(answer: &Answer) -> String {
     format!(
         "<section>{heading}\n<p class=\"lead\">{}</p>\n{}{}{names}{code}\
          <details><summary>Notes</summary>\n{}{others}</details></section>\n",
-        by_line(&lead.headline, with_code),
+        by_line(&format!("{}\n{}", lead.headline, lead.breakdown), with_code),
         paragraphs("warning", &lead.warnings),
         if heads.is_empty() {
             String::new()

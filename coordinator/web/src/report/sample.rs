@@ -156,6 +156,7 @@ fn candidate(format: Format) -> Candidate {
     let accuracy = (0.30 + 0.58 * detail - 0.03 * noise(format, 2)).clamp(0.02, 0.95);
     let time_us = parts.total_us();
     Candidate {
+        accuracy_equal_training: None,
         format,
         bucket: 0,
         time_us,
@@ -277,6 +278,7 @@ fn baselines() -> Vec<Baseline> {
             execute_us: 150.0,
         };
         Baseline {
+            unpacked_read_us: None,
             files: files.parse().unwrap(),
             time_us: parts.total_us(),
             time_us_p95: 1.3 * parts.total_us(),

@@ -177,6 +177,9 @@ async fn report(Found(seen): Found) -> ([(HeaderName, &'static str); 1], Html<St
 struct Ways {
     /// Ways to store the image, separated by commas: `pixels`, formats, or files such as `jpeg-75`.
     stored: String,
+    /// Whether to count from the first image whose source file is known, instead of from the dataset's first.
+    #[serde(default)]
+    sources_first: bool,
 }
 
 #[derive(Serialize)]
@@ -185,6 +188,9 @@ struct Images<'a> {
     images: u32,
     class: Option<&'a str>,
     shown: Vec<StoredImage<'a>>,
+    /// The size of the image's file in the source, and the mean of all those files, as far as they are known.
+    source_bytes: Option<usize>,
+    source_bytes_mean: Option<f64>,
 }
 
 #[derive(Serialize)]
@@ -200,7 +206,10 @@ async fn image(
     State(gateway): State<Arc<Gateway>>,
     Found(seen): Found,
     Path((_, image)): Path<(String, u32)>,
-    Query(Ways { stored }): Query<Ways>,
+    Query(Ways {
+        stored,
+        sources_first,
+    }): Query<Ways>,
 ) -> Answer {
     let ways: Vec<&str> = stored.split(',').collect();
     let count = ways.len();
@@ -209,10 +218,15 @@ async fn image(
     }
     let stored: Vec<Stored> = ways.iter().map(|way| way.parse()).collect::<Result<_, _>>()?;
     // Access to a base blocks while it waits for the object store.
-    let (gallery, shown) = block_in_place(|| {
+    let (gallery, image, shown) = block_in_place(|| {
         let gallery = gateway.gallery(&seen)?;
+        let image = if sources_first {
+            gallery.counted_from_sources(image)
+        } else {
+            image
+        };
         let shown = gallery.show(image, &stored)?;
-        anyhow::Ok((gallery, shown))
+        anyhow::Ok((gallery, image, shown))
     })?;
     let shown = ways.into_iter().zip(shown).map(|(stored, shown)| StoredImage {
         stored,
@@ -223,5 +237,7 @@ async fn image(
         images: gallery.images(),
         class: gallery.class(image),
         shown: shown.collect(),
+        source_bytes: block_in_place(|| gallery.source_bytes(image)),
+        source_bytes_mean: gallery.source_bytes_mean(),
     })
 }

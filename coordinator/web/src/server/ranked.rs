@@ -6,6 +6,7 @@
 use super::gateway::Found;
 use super::reply::{Answer, json};
 use imgcalc_client::table::{Table, costs};
+use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::explore::{Baseline, Candidate, Query};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Files;
@@ -22,6 +23,8 @@ struct Ranked<'a> {
     baseline_table: Table,
     reference: Option<Files>,
     formats: Columns,
+    /// The page shows its figures instead of the estimates for the same formats.
+    confirmation: Option<&'a Confirmation>,
 }
 
 #[derive(Serialize)]
@@ -48,6 +51,7 @@ pub(super) async fn get(Found(seen): Found) -> Answer {
     json(Ranked {
         hardware: &answer.hardware,
         batch: answer.batch,
+        confirmation: answer.confirmation.as_ref().filter(|found| found.model.is_none()),
         baselines: &answer.baselines,
         baseline_table: costs::baselines(answer, false).without(&costs::TIME_PARTS),
         reference: answer.reference().map(|reference| reference.files),

@@ -1,6 +1,6 @@
 //! Shows what an image from a dataset looks like once it is stored: as pixels, in a format, or in a common kind of file.
 
-use crate::files::{baseline, decode};
+use crate::files::{self, baseline, decode};
 use crate::{Base, dataset};
 use anyhow::{Context, anyhow, ensure};
 use imgcalc_codec::{Picture, encoded};
@@ -10,6 +10,7 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Encoding, Failure, Files};
 use std::str::FromStr;
+use std::sync::OnceLock;
 
 /// How an image is stored before it is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,7 @@ pub struct Gallery {
     base: Base,
     manifest: Manifest,
     labels: Vec<u16>,
+    source_sizes: OnceLock<Vec<usize>>,
 }
 
 /// An image after it has been stored.
@@ -63,6 +65,7 @@ impl Gallery {
             base,
             manifest,
             labels,
+            source_sizes: OnceLock::new(),
         })
     }
 
@@ -91,6 +94,38 @@ impl Gallery {
             .get(image as usize)
             .filter(|_| self.manifest.annotations.is_none())?;
         self.manifest.classes.get(usize::from(*label)).map(String::as_str)
+    }
+
+    /// The size of an image's file in the source. A dataset keeps only the JPEG files of its first validation images.
+    pub fn source_bytes(&self, image: u32) -> Option<usize> {
+        let place = image.checked_sub(self.manifest.splits.train)?;
+        self.source_sizes().get(place as usize).copied()
+    }
+
+    /// The mean size of the source's files, if the import has recorded it.
+    pub fn source_bytes_mean(&self) -> Option<f64> {
+        let bytes = self.manifest.source_bytes;
+        (bytes > 0).then(|| bytes as f64 / f64::from(self.images()))
+    }
+
+    /// The image at this place, if the count starts at the first one with [`Gallery::source_bytes`] and wraps around.
+    pub fn counted_from_sources(&self, place: u32) -> u32 {
+        if place >= self.images() || self.source_sizes().is_empty() {
+            return place;
+        }
+        ((u64::from(place) + u64::from(self.manifest.splits.train)) % u64::from(self.images())) as u32
+    }
+
+    fn source_sizes(&self) -> &[usize] {
+        let read = || {
+            let object = self.manifest.jpeg_files.as_ref()?;
+            let bytes = self.base.get_verified(object).ok()?;
+            let kept = files::read(&object.key, &bytes).ok()?;
+            // If the import has left any out, the others cannot be matched with their images.
+            let is_whole = kept.len() == files::FILES_MAX.min(self.manifest.splits.validation as usize);
+            is_whole.then(|| kept.iter().map(|file| file.len()).collect())
+        };
+        self.source_sizes.get_or_init(|| read().unwrap_or_default())
     }
 
     /// Stores an image in each of these ways and decodes it again. Images are numbered from 0.

@@ -368,3 +368,42 @@ fn one_image_is_read_without_the_rest_of_its_row_group() {
     }
     assert!(dataset::load_picture(&base, &manifest, 100).is_err());
 }
+
+#[test]
+fn a_gallery_knows_the_size_of_a_source_file_only_if_it_can_tell_which_it_is() {
+    for are_all_jpeg in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut class_bytes = Vec::new();
+        for (class, side) in [("large", 64), ("small", 16)] {
+            let file = |number| {
+                let image = rgb(number, side, side);
+                if are_all_jpeg || class == "large" {
+                    jpeg(&image)
+                } else {
+                    png(&image)
+                }
+            };
+            for number in 0..10 {
+                write(
+                    &folder.path().join(format!("{class}/{number}.jpg")),
+                    &file(number),
+                );
+                class_bytes.push((class, file(number).len()));
+            }
+        }
+        let place = tempfile::tempdir().unwrap();
+        let base = Base::open(&format!("file://{}", place.path().display())).unwrap();
+        let manifest = import(&base, folder.path(), |_| {}).unwrap();
+        let gallery = imgcalc_data::show::Gallery::open(base.url(), &manifest.digest).unwrap();
+        let sum: usize = class_bytes.iter().map(|(_, bytes)| bytes).sum();
+        assert_eq!(gallery.source_bytes_mean(), Some(sum as f64 / 20.0));
+        assert_eq!(gallery.source_bytes(0), None);
+        for image in (0..manifest.splits.validation).map(|place| gallery.counted_from_sources(place)) {
+            let known = gallery.class(image).zip(gallery.source_bytes(image));
+            assert_eq!(
+                known.map(|known| class_bytes.contains(&known)),
+                are_all_jpeg.then_some(true)
+            );
+        }
+    }
+}

@@ -7,20 +7,23 @@ use crate::stages::{definition, stored};
 use anyhow::ensure;
 use bytes::Bytes;
 use imgcalc_codec::Picture;
-use imgcalc_data::dataset;
+use imgcalc_data::{Base, dataset};
 use imgcalc_engine::{Definition, Planes, Predictor};
 use imgcalc_infer::batches::BATCH_MAX;
 use imgcalc_infer::model::softmax;
 use imgcalc_infer::net::Net;
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_infer::runtime::Runtime;
-use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::format::Size;
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::{Format, Sampling, Size};
 use imgcalc_shared::package::order::OrderedNet;
-use imgcalc_shared::package::{InputType, Package, Precision};
-use imgcalc_shared::task::{Answers, Input};
+use imgcalc_shared::package::{InputType, Package, Precision, Variant};
+use imgcalc_shared::task::{Answers, Input, TaskId};
+use imgcalc_shared::training::{self, Representation};
 use imgcalc_worker::python;
+use std::collections::btree_map::{self, BTreeMap};
 use std::collections::hash_map::{Entry, HashMap};
 
 /// The number of images on which a package is compared with the engine.
@@ -29,8 +32,8 @@ const COMPARED_IMAGES: usize = 8;
 const LOGIT_DIFFERENCE_MAX: f32 = 1e-3;
 const CALIBRATION_IMAGES: usize = 256;
 
-pub(super) struct LoadedNet {
-    pub(super) package: Package,
+pub(crate) struct LoadedNet {
+    pub(crate) package: Package,
     definition: Definition,
     members: Vec<Member>,
     input: Input,
@@ -38,7 +41,8 @@ pub(super) struct LoadedNet {
 
 struct Member {
     digest: Digest,
-    weights: Bytes,
+    /// `None` if it is untrained.
+    weights: Option<Bytes>,
     predictor: Predictor,
 }
 
@@ -54,7 +58,7 @@ impl LoadedNet {
             members.push(Member {
                 predictor: Predictor::new(&definition, &weights, &like, package.classes.len() as u16)?,
                 digest: object.digest,
-                weights,
+                weights: Some(weights),
             });
         }
         Ok(LoadedNet {
@@ -63,6 +67,83 @@ impl LoadedNet {
             members,
             input,
         })
+    }
+
+    /// A net with its initial weights. Its package does the same work as that of a trained one, so it can be timed instead.
+    pub(crate) fn untrained(
+        base: &Base,
+        manifest: &Manifest,
+        net: &training::Net,
+        representation: &Representation,
+        input: Input,
+    ) -> anyhow::Result<LoadedNet> {
+        let whole = Format::new(Sampling::Full, 8, 8, 1)?;
+        let (format, size, fit, input_type) = match input {
+            Input::Format(format) => (format, manifest.size, manifest.fit, InputType::Int16),
+            Input::Pixels => (whole, manifest.size, manifest.fit, InputType::Pixels),
+            Input::Encoded(encoding) => (
+                whole,
+                encoding.rounded_up(manifest.size),
+                Fit::Stretch,
+                InputType::Pixels,
+            ),
+        };
+        let digest = Digest::of_value(net);
+        let package = Package {
+            name: "untrained".into(),
+            format,
+            size,
+            fit,
+            channels: manifest.channels,
+            classes: manifest.classes.clone(),
+            accuracy: 0.0,
+            images: 0,
+            dataset: manifest.digest,
+            task: TaskId(digest),
+            first: None,
+            codebook: None,
+            variant: Variant {
+                finds: net.truth(),
+                precision: Precision::Float32,
+                input: input_type,
+            },
+            model: None,
+            students: None,
+        };
+        let definition = definition::of(base, net)?;
+        let classes = package.classes.len() as u16;
+        let predictor = Predictor::untrained(
+            &definition,
+            package.shape(),
+            blocks(input),
+            representation,
+            classes,
+        )?;
+        Ok(LoadedNet {
+            package,
+            definition,
+            members: vec![Member {
+                digest,
+                weights: None,
+                predictor,
+            }],
+            input,
+        })
+    }
+
+    /// The package of a single net in floats. `bodies` keeps the layers for each shape, because exporting a script takes seconds.
+    pub(crate) fn float_file(
+        &self,
+        bodies: &mut BTreeMap<(Digest, training::InputShape), Vec<u8>>,
+    ) -> anyhow::Result<Vec<u8>> {
+        let member = &self.members[0];
+        let body = match bodies.entry((member.digest, self.package.shape())) {
+            btree_map::Entry::Occupied(known) => known.into_mut(),
+            btree_map::Entry::Vacant(place) => place.insert(self.body(member)?),
+        };
+        Ok(member
+            .predictor
+            .package(&self.package, self.definition.net(), body)?)
     }
 
     /// The same net for the pixels of images of this size.
@@ -116,7 +197,7 @@ impl LoadedNet {
 
     fn body(&self, member: &Member) -> anyhow::Result<Vec<u8>> {
         match self.definition.script() {
-            Some(script) => python::export(script, Some(&member.weights), self.package.shape()),
+            Some(script) => python::export(script, member.weights.as_deref(), self.package.shape()),
             None => Ok(member.predictor.body(&self.package, self.definition.net())?),
         }
     }

@@ -1,4 +1,5 @@
-//! Times packages in the predictor: from the bytes that a client sends to the answers, in batches, on one thread.
+//! Times packages in the predictor: from the bytes that a client sends to the answers, in batches, on one thread. The clock is
+//! that thread's CPU time, because other work would interrupt a slow net more often than a fast one.
 
 use imgcalc_codec::batch::Batch;
 use imgcalc_codec::{Picture, Transform, prepare};
@@ -8,32 +9,37 @@ use imgcalc_infer::steps::Steps;
 use imgcalc_infer::{Input, Predictor, Runtime};
 use imgcalc_shared::package::Package;
 use imgcalc_shared::package::order::Cost;
+use imgcalc_shared::profile::InferenceTime;
+use imgcalc_worker::stages::clocks::cpu_time;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Clients send this many images together, or as many as have this many values.
 pub(super) const SENT_IMAGES: usize = 64;
 const SENT_VALUES_MAX: usize = 1 << 24;
 const ROUNDS: usize = 7;
+/// A batch is repeated for this long within a round, or this often. Its first run finds the caches filled by another net.
+const ROUND_TIME: Duration = Duration::from_millis(20);
+const REPEATS_MAX: usize = 5;
 /// Slow nets get smaller batches, which take about this long. On a CPU, larger ones would not make them faster.
 const BATCH_TIME: Duration = Duration::from_millis(250);
 
 /// Some images, as a client has them.
 #[derive(Clone)]
-pub(super) enum Sent {
+pub(crate) enum Sent {
     /// The values of each image, for this package.
     Encoded(Box<Package>, Vec<Vec<i16>>),
     Files(Vec<Vec<u8>>),
 }
 
-pub(super) struct Timed {
+pub(crate) struct Timed {
     predictor: Predictor,
     sent: Sent,
     batch: usize,
 }
 
 impl Sent {
-    pub(super) fn encoded(pictures: &[Picture], package: &Package) -> anyhow::Result<Sent> {
+    pub(crate) fn encoded(pictures: &[Picture], package: &Package) -> anyhow::Result<Sent> {
         let mut transform = Transform::new(package.format.family(), package.size, package.channels)?;
         let count = (SENT_VALUES_MAX / package.shape().values()).clamp(1, SENT_IMAGES);
         let values = pictures
@@ -77,23 +83,35 @@ impl Sent {
 
 impl Timed {
     /// Chooses the size of the batches, and warms the net up.
-    pub(super) fn new(runtime: &Runtime, file: &[u8], sent: Sent) -> anyhow::Result<Timed> {
+    pub(crate) fn new(runtime: &Runtime, file: &[u8], sent: Sent) -> anyhow::Result<Timed> {
         let predictor = Predictor::new(Steps::open(runtime, file, 0.0)?, 1)?;
         let mut timed = Timed {
             predictor,
             sent,
             batch: 1,
         };
-        let fitting = BATCH_TIME.div_duration_f64(timed.run(1)?.min(timed.run(1)?)) as usize;
+        let alone_us = timed.run(1)?.total_us().min(timed.run(1)?.total_us());
+        let fitting = (1e6 * BATCH_TIME.as_secs_f64() / alone_us) as usize;
         timed.batch = fitting.clamp(1, BATCH_MAX.min(timed.sent.len()));
         timed.run(timed.batch)?;
         Ok(timed)
     }
 
+    /// The median time per image over a few batches. It includes no reading.
+    pub(crate) fn round(&mut self) -> anyhow::Result<InferenceTime> {
+        let end = cpu_time() + ROUND_TIME;
+        let mut times = vec![self.run(self.batch)?];
+        while times.len() < REPEATS_MAX && cpu_time() < end {
+            times.push(self.run(self.batch)?);
+        }
+        times.sort_by(|a, b| a.total_us().total_cmp(&b.total_us()));
+        Ok(times[(times.len() - 1) / 2])
+    }
+
     /// The time per image in one batch.
-    fn run(&mut self, images: usize) -> anyhow::Result<Duration> {
+    fn run(&mut self, images: usize) -> anyhow::Result<InferenceTime> {
         let request = self.sent.request(images)?;
-        let begin = Instant::now();
+        let begin = cpu_time();
         let mut inputs = Vec::new();
         for file in request {
             match self.sent {
@@ -103,10 +121,22 @@ impl Timed {
                 }
             }
         }
-        for result in self.predictor.predict(inputs) {
+        let mut log = Vec::new();
+        let mut job = self.predictor.timed_job(cpu_time, 0, &mut log);
+        job.add(inputs);
+        for result in job.finish() {
             result?;
         }
-        Ok(begin.elapsed() / images as u32)
+        // A coarse clock may not have advanced.
+        let whole = (cpu_time() - begin).max(Duration::from_micros(1));
+        let in_net: Duration = log.iter().map(|work| work.net).sum();
+        let per_image_us = |time: Duration| 1e6 * time.as_secs_f64() / images as f64;
+        Ok(InferenceTime {
+            read_us: 0.0,
+            decode_us: per_image_us(whole.saturating_sub(in_net)),
+            transfer_us: 0.0,
+            execute_us: per_image_us(in_net),
+        })
     }
 }
 
@@ -114,8 +144,8 @@ impl Timed {
 pub(super) fn in_turns(mut all: Vec<Timed>, mut costs: Vec<&mut Cost>) -> anyhow::Result<()> {
     for _ in 0..ROUNDS {
         for (timed, cost) in all.iter_mut().zip(&mut costs) {
-            cost.times_us.push(1e6 * timed.run(timed.batch)?.as_secs_f64());
-            cost.alone_us.push(1e6 * timed.run(1)?.as_secs_f64());
+            cost.times_us.push(timed.round()?.total_us());
+            cost.alone_us.push(timed.run(1)?.total_us());
         }
     }
     Ok(())

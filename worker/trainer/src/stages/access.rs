@@ -6,6 +6,7 @@
 
 pub(super) mod measure;
 pub(super) mod scratch;
+pub(super) mod stored_batch;
 
 use super::steady::Steady;
 use super::{Observer, stop_if_asked};

@@ -1,12 +1,14 @@
-//! Measures the inference times of several formats and files in turn, with the code of their own profiles.
+//! Measures the inference times of several formats and files in turn.
 
-use super::access::{FormatSample, scratch::Scratch};
+mod packages;
+
+use super::access::{FormatSample, scratch::Scratch, stored_batch::StoredBatch};
 use super::steady::Steady;
 use super::{Observer, definition, files, stop_if_asked, train};
 use imgcalc_data::{Base, dataset};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::profile::{Access, InferenceTime, Timing};
-use imgcalc_shared::task::{AlternatingTask, Failure, Outcome, Storage};
+use imgcalc_shared::task::{AlternatingTask, Failure, FinalistTimes, NetRuntime, Outcome, Storage};
 use imgcalc_worker::stages::sample::{Transformed, as_files, sample};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,27 +28,68 @@ pub(super) fn run(
 ) -> Result<Outcome, Failure> {
     imgcalc_engine::set_threads(threads.into());
     let manifest = dataset::load_manifest(base, &task.dataset)?;
-    let (net, classes) = (definition::of(base, &task.net)?, manifest.classes.len() as u16);
-    let prepared = task
-        .storages
+    if task.reference_net.is_none() {
+        let rows = engine_times(base, &manifest, task, steady, observer)?;
+        return Ok(Outcome::ProfileAlternating { rows });
+    }
+    let Some(&Storage::Files(reference)) = task.storages.first() else {
+        return Err(Failure::application("the reference must be ordinary files"));
+    };
+    let (runtime, rows) = match packages::times(base, &manifest, task, steady, observer)? {
+        Some(rows) => (NetRuntime::OnnxRuntime, rows),
+        None => (
+            NetRuntime::Libtorch,
+            engine_times(base, &manifest, task, steady, observer)?,
+        ),
+    };
+    let (files, _) = as_files(base, &manifest, reference, task.batch)?;
+    let unpacked_read_us = StoredBatch::unpacked(base, &files)?.read_us(steady, task.batch)?;
+    Ok(Outcome::ProfileFinalists(FinalistTimes {
+        rows,
+        runtime,
+        unpacked_read_us,
+    }))
+}
+
+/// The order of the rows in a round. Each round starts with another one.
+fn turns(round: usize, rows: usize) -> impl Iterator<Item = usize> {
+    (0..rows).map(move |at| (at + round) % rows)
+}
+
+/// The rows of the task, measured with the code of the profiles.
+fn engine_times(
+    base: &Base,
+    manifest: &Manifest,
+    task: &AlternatingTask,
+    steady: &mut Steady,
+    observer: &dyn Observer,
+) -> Result<Vec<Vec<InferenceTime>>, Failure> {
+    let classes = manifest.classes.len() as u16;
+    let finalist_net = definition::of(base, &task.net)?;
+    let other_net = task.reference_net.as_ref().filter(|net| **net != task.net);
+    let other_net = other_net.map(|net| definition::of(base, net)).transpose()?;
+    let pairs = task.pairs();
+    let prepared = pairs
         .iter()
-        .map(|&storage| prepare(base, &manifest, task, storage));
+        .map(|&(storage, _)| prepare(base, manifest, task, storage));
     let prepared: Vec<Measurement> = prepared.collect::<Result<_, _>>()?;
     let mut rows = vec![Vec::new(); prepared.len()];
     for round in 0..AlternatingTask::ROUNDS {
-        // The net does the same work on inputs of the same shape. Measuring it twice would only add noise to their ratio.
+        // A net does the same work on inputs of the same shape. Measuring it twice would only add noise to their ratio.
         let mut executed = BTreeMap::new();
-        // Each round starts with another one.
-        for at in (0..prepared.len()).map(|at| (at + round) % prepared.len()) {
+        for at in turns(round, prepared.len()) {
             stop_if_asked(observer)?;
             let access = prepared[at](steady)?;
-            let shape = train::shape(&manifest, task.storages[at].input())?;
-            let execute = match executed.entry(shape) {
+            let (storage, net) = pairs[at];
+            let is_other = *net != task.net;
+            let net = other_net.as_ref().filter(|_| is_other).unwrap_or(&finalist_net);
+            let shape = train::shape(manifest, storage.input())?;
+            let execute = match executed.entry((is_other, shape)) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(place) => {
                     let (batch, limit) = (task.batch, steady.limit);
                     let times =
-                        imgcalc_engine::execute_times(&net, shape, classes, batch, 1, REPEATS_MAX, limit)?;
+                        imgcalc_engine::execute_times(net, shape, classes, batch, 1, REPEATS_MAX, limit)?;
                     let micros = times.iter().map(|time| time.as_secs_f64() * 1e6);
                     place.insert(Timing::of(micros.collect(), batch))
                 }
@@ -54,7 +97,7 @@ pub(super) fn run(
             rows[at].push(InferenceTime::median(&access, execute));
         }
     }
-    Ok(Outcome::ProfileAlternating { rows })
+    Ok(rows)
 }
 
 fn prepare<'a>(
@@ -74,9 +117,9 @@ fn prepare<'a>(
             Box::new(move |steady| sample.batch(steady, &mut Scratch::new(base), format))
         }
         Storage::Files(files) => {
-            let sample = files::FilesSample::new(manifest, files);
+            let sample = files::FilesSample::new(manifest, files, task.reference_net.is_some());
             let (contents, _) = as_files(base, manifest, files, batch)?;
-            Box::new(move |steady| sample.measure(steady, base, batch, contents.clone()))
+            Box::new(move |steady| sample.measure(steady, base, batch, &contents))
         }
     })
 }

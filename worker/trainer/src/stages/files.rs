@@ -2,7 +2,7 @@
 
 use super::access::input_shape;
 use super::access::measure::{self, Spent};
-use super::access::scratch::Scratch;
+use super::access::stored_batch::StoredBatch;
 use super::steady::Steady;
 use super::{Observer, stop_if_asked};
 use imgcalc_codec::Picture;
@@ -18,7 +18,7 @@ use imgcalc_shared::training::{InputShape, Representation};
 use imgcalc_worker::stages::sample::as_files;
 use std::time::Instant;
 
-/// Runs a [`FilesTask`]. A remote store gets the requests of a batch in parallel. Decoding happens on one thread.
+/// Runs a [`FilesTask`]. Decoding happens on one thread.
 pub(super) fn run(
     base: &Base,
     task: &FilesTask,
@@ -31,17 +31,22 @@ pub(super) fn run(
         files: measured,
         batch,
         hardware: _,
+        packed,
     } = task;
     imgcalc_engine::set_threads(threads.into());
     let manifest = dataset::load_manifest(base, dataset)?;
-    let sample = FilesSample::new(&manifest, *measured);
+    let sample = FilesSample::new(&manifest, *measured, *packed);
     let (all, singly) = as_files(base, &manifest, *measured, *batch)?;
     stop_if_asked(observer)?;
-    let batch = sample.measure(steady, base, *batch, all)?;
+    let unpacked_read_us = packed
+        .then(|| StoredBatch::unpacked(base, &all)?.read_us(steady, *batch))
+        .transpose()?;
+    let batch = sample.measure(steady, base, *batch, &all)?;
     stop_if_asked(observer)?;
-    let single = sample.measure(steady, base, 1, singly)?;
+    let single = sample.measure(steady, base, 1, &singly)?;
     Ok(Outcome::ProfileFiles {
         access: AccessProfile { batch, single },
+        unpacked_read_us,
     })
 }
 
@@ -50,11 +55,14 @@ pub(super) struct FilesSample {
     files: Files,
     size: Size,
     channels: u16,
+    /// See [`FilesTask::packed`].
+    packed: bool,
 }
 
 impl FilesSample {
-    pub(super) fn new(manifest: &Manifest, files: Files) -> FilesSample {
+    pub(super) fn new(manifest: &Manifest, files: Files, packed: bool) -> FilesSample {
         FilesSample {
+            packed,
             files,
             size: match files {
                 Files::Source | Files::SourceScaled => manifest.size,
@@ -71,7 +79,7 @@ impl FilesSample {
         steady: &mut Steady,
         base: &Base,
         images: u32,
-        files: Vec<Vec<u8>>,
+        files: &[Vec<u8>],
     ) -> Result<Access, Failure> {
         let shape = input_shape(self.channels, self.size.height, self.size.width)?;
         let (coefficients, selected) = match self.files {
@@ -95,18 +103,20 @@ impl FilesSample {
             images => (files.len(), images as usize),
         };
         let bytes = files.iter().map(Vec::len).sum::<usize>() as f64 / stored as f64;
-        let mut scratch = Scratch::new(base);
-        let files = files.into_iter().enumerate();
-        let keys = files.map(|(at, file)| scratch.put(&at.to_string(), file));
-        let keys: Vec<String> = keys.collect::<Result<_, _>>()?;
+        let store = if self.packed {
+            StoredBatch::packed
+        } else {
+            StoredBatch::unpacked
+        };
+        let batches = files.chunks(at_once).map(|files| store(base, files));
+        let batches: Vec<StoredBatch> = batches.collect::<Result<_, _>>()?;
         measure::access(
             steady,
             images,
             bytes,
             |repeat| {
-                let keys = &keys[repeat * at_once % keys.len()..][..at_once];
                 let start = Instant::now();
-                let files = base.get_all(keys)?;
+                let files = batches[repeat % batches.len()].read()?;
                 let read = start.elapsed();
                 let start = Instant::now();
                 let (mut pictures, mut planes) = (Vec::<Picture>::new(), Vec::<i16>::new());

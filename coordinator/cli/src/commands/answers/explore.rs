@@ -95,6 +95,11 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         bail!("{}", why_none_fits(&answer, query));
     }
     let is_open = query == Query::default();
+    if let Some(warning) =
+        imgcalc_client::lead::speedup::about_unpacked_baseline(&answer).filter(|_| !is_open)
+    {
+        note!("warning: {warning}");
+    }
     let sentence = if is_open {
         Some(lead::of(&answer))
     } else {

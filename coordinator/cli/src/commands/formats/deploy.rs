@@ -18,6 +18,7 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::confirm::levers::Check;
+use imgcalc_planning::deploy::gain::{Gain, ReadTimes};
 use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
 use imgcalc_planning::deploy::{Request, TrainedNet, early};
 use imgcalc_program::note;
@@ -225,6 +226,8 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
             Subset::first(0, 0, 0)
         },
         reference: build.reference(),
+        replaced_net: (trained[0].net != build.net)
+            .then(|| (build.net.clone(), build.scratch.representation)),
     };
     // Hosts may be serving the packages from an earlier deployment, so those are replaced only at the end.
     let scratch = tempfile::tempdir()?;
@@ -253,7 +256,10 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let out = arguments.out(&build.name);
     let (file, incremental) = publish::all(&order, &delivery, &levers, &limit, &out)?;
     let last = trained.swap_remove(levers.last);
+    let read_times = ReadTimes::of(&before.plan().answer(build), order.reference, levers.input);
     let shown = Shown {
+        gain: Gain::of(&levers, &delivery, read_times),
+        timed_against: order.reference,
         last: file,
         build: id.clone(),
         measure: last.measure,

@@ -1,4 +1,5 @@
 use super::*;
+use crate::deploy::gain::{Gain, ReadTimes};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::package::order::Measured;
 use imgcalc_shared::task::Bits;
@@ -24,6 +25,10 @@ fn cost(bytes: f64, time_us: f64) -> Cost {
 
 /// The format loses 0.6 points against a perfect net on JPEG files, and the first net 20.
 fn judged(is_confirmed: bool, wrong_in_int8: u32) -> Levers {
+    delivered(is_confirmed, wrong_in_int8).0
+}
+
+fn delivered(is_confirmed: bool, wrong_in_int8: u32) -> (Levers, Delivery) {
     let (digest, images) = (Digest::of(b""), Subset::first(0, 0, IMAGES));
     let package = json!({
         "name": "n", "format": "1x1-b8-k4-q20", "size": {"height": 8, "width": 8}, "channels": 1, "classes": [],
@@ -53,6 +58,8 @@ fn judged(is_confirmed: bool, wrong_in_int8: u32) -> Levers {
             ],
         ],
         reference: vec![cost(900.0, 400.0), cost(900.0, 200.0)],
+        replaced_net: Some(cost(600.0, 25.0)),
+        unconverted: Some(cost(900.0, 150.0)),
     };
     let limit = LossLimit {
         jpeg: is_confirmed.then(|| answers(0)),
@@ -62,7 +69,30 @@ fn judged(is_confirmed: bool, wrong_in_int8: u32) -> Levers {
         measure: Measure::default(),
         lose: 0.01,
     };
-    Levers::judge(&order.unwrap(), &delivery, &limit, &[1, 0], false)
+    let levers = Levers::judge(&order.unwrap(), &delivery, &limit, &[1, 0], false);
+    (levers, delivery)
+}
+
+#[test]
+fn the_gain_counts_reading_on_both_sides_and_keeps_packing_apart() {
+    let (levers, delivery) = delivered(true, 70);
+    let read_times = ReadTimes {
+        reference_us: 100.0,
+        deployed_us: 100.0,
+        unpacked_us: 4600.0,
+    };
+    let gain = Gain::of(&levers, &delivery, Some(read_times)).unwrap();
+    let parts = gain.speedup_parts;
+    assert!((gain.speedup - 500.0 / 120.0).abs() < 1e-9, "{gain:?}");
+    assert_eq!(
+        [parts.format, parts.net, parts.packing, gain.speedup_unconverted],
+        [4.0, 0.625, 10.0, 2.0].map(Some)
+    );
+    let in_memory = Gain::of(&levers, &delivery, None).unwrap();
+    assert_eq!(
+        (in_memory.speedup.round(), in_memory.speedup_parts.packing),
+        (20.0, None)
+    );
 }
 
 #[test]

@@ -8,13 +8,13 @@ use crate::confirm::ladder::order_of_tests;
 use crate::confirm::paired::Score;
 use crate::confirm::recall::ClassCheck;
 use crate::confirm::result::{
-    BestGuess, Comparison, Confirmation, Contender, Speed, Winner, beats_guessing, compare, protect,
+    BestGuess, Comparison, Confirmation, Contender, Decision, Speed, Winner, beats_guessing, compare, protect,
 };
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::release::Release;
-use imgcalc_shared::task::{AlternatingTask, Answers, Files, ImageBytes, Outcome, Storage, Task};
+use imgcalc_shared::task::{Answers, Files, ImageBytes, Storage};
 use std::collections::BTreeSet;
 
 /// Bytes are counted on images with this many pixels together, or on a row group if that has fewer.
@@ -28,6 +28,8 @@ pub(super) struct OfModel {
     /// [`Contender::input_bytes`] as a share of the bytes.
     pub(super) input_share: Option<f64>,
     pub(super) classes: Option<ClassCheck>,
+    /// What the guard has decided, if it has tested the finalists.
+    pub(super) holds: Option<bool>,
 }
 
 impl Nets<'_> {
@@ -53,29 +55,19 @@ impl Confirming<'_, '_> {
         let equal_accuracy = self.equal_accuracy(reference.storage, sides);
         let bytes = self.counted(&storages)?;
         let equal_accuracy = equal_accuracy?;
-        let timing = Task::ProfileAlternating(AlternatingTask {
-            dataset: build.dataset,
-            storages,
-            net: self.draft.net(),
-            representation: build.scratch.representation,
-            batch: build.batch,
-            hardware: build.confirming_class().into(),
-        });
-        let Outcome::ProfileAlternating { rows: times } = self.outcome(None, timing)? else {
-            return Err(Pending::Waits);
-        };
+        let times = self.times(storages)?;
 
         let sequences = sequences(
             &Vec::from_iter(everyone().skip(1)),
             sides,
             request.terms.map(|_| nearly_lossless(build.channels)),
         );
-        Ok(Confirmation {
-            equal_accuracy,
-            ..self.decide(reference, sides, &sequences, &bytes, times, |_| {
-                OfModel::default()
-            })?
-        })
+        let mut found = self.decide(reference, sides, &sequences, &bytes, times.rows, |_| {
+            OfModel::default()
+        })?;
+        found.equal_accuracy = equal_accuracy;
+        times.explain(&mut found);
+        Ok(found)
     }
 
     /// Tests the finalists in these sequences. `bytes` and `times` are those of the reference, and then of each finalist.
@@ -104,7 +96,14 @@ impl Confirming<'_, '_> {
                     .iter()
                     .map_while(|&at| of_model(tested[at].storage).classes),
             );
-            for (at, comparison) in sequence.iter().zip(compared) {
+            for (at, mut comparison) in sequence.iter().zip(compared) {
+                match of_model(tested[*at].storage).holds {
+                    Some(true) => comparison.decision = Decision::Holds,
+                    Some(false) if comparison.decision == Decision::Holds => {
+                        comparison.decision = Decision::Undecided
+                    }
+                    Some(false) | None => {}
+                }
                 comparisons[1 + at] = Some(comparison);
             }
         }
@@ -186,6 +185,9 @@ impl Confirming<'_, '_> {
             looks: build.looks(),
             tuning_images: build.confirm_images(),
             recipes: self.draft.findings.recipes.clone(),
+            runtime: None,
+            unpacked_read_us: None,
+            wrong_reference: None,
         };
         if let Some(training) = self.draft.found_training() {
             found.epochs = training.hyper.epochs;

@@ -211,12 +211,28 @@ fn unseen_images_come_from_the_test_split_or_are_held_back() {
         let takes = |task: &Task| old.takes(task, old.of(task.kind_name()));
         plan.tasks.iter().all(|planned| takes(&planned.task))
     };
-    let small = |images| Build { images, ..build() };
+    let small = |images| Build {
+        images,
+        width: None,
+        ..build()
+    };
     assert!(is_taken_by_old_workers(&small(first.images)) && !is_taken_by_old_workers(&small(moved.images)));
 
     let whole = resolve("", &surroundings(32)).unwrap();
     let request = ConfirmSpec::default().resolve(&whole, &surroundings(32).dataset);
     assert!(!request.unwrap().is_unseen(whole.images));
+}
+
+#[test]
+fn an_equal_request_replaces_a_stored_confirmation_only_if_its_reference_is_wrong() {
+    let mut build = build();
+    let dataset = with_tests().dataset;
+    build.confirm = ConfirmSpec::default().resolve(&build, &dataset).ok();
+    build.limit_rules(Release::V0_4.ledger_format());
+    for is_wrong in [false, true] {
+        let request = ConfirmSpec::default().resolve_after(&build, &dataset, is_wrong);
+        assert_eq!(build.covers(&Amendment::Confirm(request.unwrap())), !is_wrong);
+    }
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn every_bucket_of_time_has_a_recommended_format_and_all_of_them_are_trained() {
     recommended.sort();
     assert_eq!(trained, recommended);
     assert!(plan.findings.chain.iter().all(|link| link.round == 1));
-    assert_eq!(plan.chain_expected, trained.len());
+    assert_eq!(plan.chain_expected, trained.len() + 1, "with the control");
     let answer = plan.answer(&build);
     assert_eq!(answer.embedding.as_ref(), Some(facts));
 }

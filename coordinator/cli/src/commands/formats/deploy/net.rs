@@ -3,7 +3,7 @@
 use super::Args;
 use crate::run::amendment::{HowArgs, amend};
 use anyhow::{Context, ensure};
-use imgcalc_client::lead::{Summary, accuracy_words, recipe};
+use imgcalc_client::lead::{Summary, accuracy_words, recipe, speedup};
 use imgcalc_client::limits::why_none_fits;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
@@ -27,8 +27,18 @@ impl Args {
     pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Storage, Option<Confirmation>)> {
         let (id, plan) = (&view.id, view.plan());
         let answer = plan.answer(&view.build);
-        if let Some(recipes) = &answer.recipes {
+        let has_two_recipes = answer
+            .confirmation
+            .as_ref()
+            .is_some_and(Confirmation::has_two_recipes);
+        if has_two_recipes && self.files == Some(view.build.reference()) {
+            note!("deploying the reference, which has the spec's own net and settings");
+        } else if let Some(recipes) = &answer.recipes {
             note!("deploying {}", recipe::described(&recipes.used));
+        }
+        let wrong_reference = speedup::about_wrong_reference(&answer);
+        if let Some(warning) = &wrong_reference {
+            note!("warning: {warning}");
         }
         if let Some(files) = self.files {
             ensure!(
@@ -73,13 +83,15 @@ impl Args {
             }
             lead.warnings
                 .iter()
+                .filter(|&warning| Some(warning) != wrong_reference.as_ref())
                 .for_each(|warning| note!("warning: {warning}"));
             return Ok((Storage::Format(format), answer.confirmation));
         }
+        let confirmed_query = self.limits.confirmed_query(&answer)?;
         if let Some(format) = answer
             .confirmation
             .as_ref()
-            .and_then(|found| finalist_within(found, query))
+            .and_then(|found| finalist_within(found, confirmed_query))
         {
             note!("{format} is within the limits, and its confirmation holds");
             return Ok((Storage::Format(format), answer.confirmation));
@@ -88,6 +100,11 @@ impl Args {
             plan.complete || answer.recipes.is_some() || !view.build.compares_recipes(),
             "the search of build {id} has not chosen a net yet; let it end, or name a format with --format"
         );
+        if let Some(warning) = speedup::about_unpacked_baseline(&answer)
+            && self.limits.time.is_some_and(|time| time.needs_jpeg())
+        {
+            note!("warning: {warning}");
+        }
         let answer = as_deployed(&view.build, &plan);
         let chosen = best_within(&answer, query).with_context(|| {
             if !plan.complete && query == Query::default() {

@@ -1,13 +1,14 @@
 //! What `imgcalc deploy` prints.
 
-use crate::show::output;
-use imgcalc_client::lead::reading;
+use crate::show::{lead, output};
+use imgcalc_client::lead::{reading, speedup};
 use imgcalc_client::units::{self, percent};
 use imgcalc_cluster::quoted;
+use imgcalc_planning::deploy::gain::Gain;
 use imgcalc_planning::deploy::levers::{Effect, Levers, Row};
 use imgcalc_program::note;
 use imgcalc_shared::package::{Package, Precision};
-use imgcalc_shared::task::{Input, Storage};
+use imgcalc_shared::task::{Files, Input, Storage};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -56,6 +57,10 @@ pub(super) struct Shown {
     pub(super) incremental: Option<Incremental>,
     #[serde(flatten)]
     pub(super) levers: Levers,
+    #[serde(flatten)]
+    pub(super) gain: Option<Gain>,
+    #[serde(skip)]
+    pub(super) timed_against: Files,
 }
 
 impl Shown {
@@ -115,7 +120,27 @@ impl Shown {
                 format!("{} for a single image, through all steps", units::time(us)),
             )
         }));
-        output::sections([output::facts(facts), table(&self.levers)])
+        let gain = self.gain.map(|gain| self.gain_words(gain)).unwrap_or_default();
+        output::sections([output::facts(facts), lead::wrapped(&gain), table(&self.levers)])
+    }
+
+    fn gain_words(&self, gain: Gain) -> String {
+        let files = name(Storage::Files(self.timed_against));
+        let whole = format!(
+            "The package is {} than the spec's net on {files}.",
+            speedup::words(gain.speedup)
+        );
+        let unconverted = gain.speedup_unconverted.map(|unconverted| {
+            format!(
+                "That is for converted images; given the {files} themselves, it is {}.",
+                speedup::words(unconverted)
+            )
+        });
+        let breakdown = speedup::breakdown(self.levers.input, gain.speedup, gain.speedup_parts);
+        Vec::from_iter([whole].into_iter().chain(unconverted).chain([breakdown]))
+            .join(" ")
+            .trim_end()
+            .into()
     }
 }
 
@@ -155,8 +180,8 @@ pub(super) fn table(levers: &Levers) -> String {
     };
     let mut text = output::table(&headings.join(" | "), (0..levers.rows.len()).map(row)).trim_fmt();
     if headings.contains(&">time") {
-        text +=
-            "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.";
+        text += "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.\n\
+             They leave out reading, and are compared with those of the spec's net.";
     }
     if headings.contains(&">difference") {
         let reference = name(levers.reference);
