@@ -5,6 +5,7 @@
 //!     models/names/<name>     the sealed facts, including the digest
 //! ```
 
+mod calibration;
 mod classes;
 mod kind;
 mod rules;
@@ -12,6 +13,7 @@ mod settings;
 mod students;
 
 #[cfg(feature = "class-names")]
+pub use calibration::Calibration;
 pub use classes::{composed, outputs_of};
 pub use classes::{served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
@@ -103,6 +105,9 @@ pub struct ModelFacts {
     /// The outputs, or parts of them, that are not compared.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,
+    /// Whether version 0.4 read its prompts, or the ids of its classes, in another way.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_corrected: bool,
 }
 
 impl Model {
@@ -285,6 +290,9 @@ impl fmt::Display for Model {
                 "shorter side to {length}, longer at most {most}, in multiples of {multiple} ({filter})"
             ),
             Frame::Multiple(multiple) => write!(f, "scaled down to multiples of {multiple} ({filter})"),
+            Frame::Patches { count, side } => {
+                write!(f, "scaled to at most {count} patches of {side}×{side} ({filter})")
+            }
             Frame::Within { height, width } => write!(f, "scaled to fit {height}×{width} ({filter})"),
             Frame::Near {
                 height,

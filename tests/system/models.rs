@@ -80,6 +80,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
         "shorter-32-48-8",
         "near-28x28-7",
         "multiple-8",
+        "patches-20-8",
     ];
     let filters = [
         "bilinear",

@@ -75,7 +75,16 @@ def of_processor(processor: Any) -> Preprocessing:
     if padded := padding_of(processor):
         geometry["padded"] = padded
         options["do_pad"] = False
+    if "spatial_shapes" in processor.model_input_names:
+        return Preprocessing(lambda image: joined(processor(image.convert(mode), **options), processor.patch_size), geometry)
     return Preprocessing(lambda image: processor(image.convert(mode), **options)["pixel_values"][0], geometry)
+
+
+def joined(inputs: Any, side: int) -> torch.Tensor:
+    """The picture that the processor of SigLIP 2 NaFlex has cut into patches."""
+    rows, columns = inputs["spatial_shapes"][0].tolist()
+    patches = inputs["pixel_values"][0][: rows * columns].reshape(rows, columns, side, side, -1)
+    return patches.permute(4, 0, 2, 1, 3).reshape(-1, rows * side, columns * side)
 
 
 def of_pose_processor(saved: dict[str, Any]) -> dict[str, Any]:
@@ -103,6 +112,8 @@ def frame_of(processor: Any) -> str | None:
     family = type(processor).__name__.partition("ImageProcessor")[0]
     if family == "GLPN":
         return f"multiple-{processor.size_divisor}"
+    if family == "Siglip2":
+        return f"patches-{processor.max_num_patches}-{processor.patch_size}"
     size = processor.size
     shorter = size.get("shortest_edge")
     crops = getattr(processor, "do_center_crop", False)

@@ -34,6 +34,13 @@ def as_onnx(model: str) -> bytes:
     return unchanged.converted(model, json.loads((FOLDER / "prompts").read_bytes()))
 
 
+def rewrites_prompts(model: str) -> bytes:
+    import prompts
+
+    typed = json.loads((FOLDER / "prompts").read_bytes())
+    return json.dumps(prompts.prepared(model, prompts.tokenizer_of(model), typed) != typed).encode()
+
+
 def describe(folder: str) -> bytes:
     import unchanged
 
@@ -108,8 +115,9 @@ def main(verb: str, *arguments: str) -> None:
     # The libraries warn of what the results are then checked for.
     warnings.simplefilter("ignore")
     logging.disable(logging.WARNING)
-    verbs: list[Callable[..., bytes]] = [as_onnx, convert, describe, drop_in, export, halve_model, inline, need, quantise, quantise_model, time_drop_in]
-    needs_torch = verb in ("as_onnx", "convert", "describe", "export") or (verb == "need" and "torch" in arguments)
+    with_torch: list[Callable[..., bytes]] = [as_onnx, convert, describe, export, rewrites_prompts]
+    verbs: list[Callable[..., bytes]] = [drop_in, halve_model, inline, need, quantise, quantise_model, time_drop_in, *with_torch]
+    needs_torch = any(verb == function.__name__ for function in with_torch) or (verb == "need" and "torch" in arguments)
     if not needs_torch:
         # Some versions of ONNX Runtime's quantiser import any torch that they find. This hides it.
         sys.modules["torch"] = None  # type: ignore[assignment]

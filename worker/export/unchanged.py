@@ -25,6 +25,8 @@ from to_onnx import OPSET
 
 # The same as in worker/src/add/model/file.rs.
 KEY = "imgcalc-model"
+# The same as in shared/src/dataset.rs.
+CLASSES_MAX = 65_535
 #: The largest difference between the outputs of the file and of the library, as a share of the largest output.
 TOLERANCE = 5e-3
 #: By a part of the architecture's name: the output that is read, and the settings that follow.
@@ -62,6 +64,8 @@ def converted(model: str, texts: Sequence[list[str]] = ()) -> bytes:
     if texts:
         of_texts = prompts.Classifier(model, list(texts)).eval()
         stated = preparation(model, "") | {"kind": "classifier"}
+        if of_texts.has_rewritten_prompts:
+            stated["has_rewritten_prompts"] = True
         return exported(Wrapped(of_texts, lambda pictures: (of_texts(pictures),), "logits").eval(), stated, config["vision_config"]) + entry(stated)
     if reason := task_of(config).get("refused"):
         raise Refused(reason)
@@ -114,13 +118,23 @@ def described(model: str) -> dict[str, Any]:
             # The task holds even so.
             print(f"warning: the model's image processor fails, and is not used: {error}", file=sys.stderr)
             prepared = {}
-        return prepared | {"names": names or None} | task
+        return prepared | {"names": names or None} | task | (names_by_id(config) if names else {})
     import timm
 
     if not names and (subset := timm.data.infer_imagenet_subset(config)):
         known = timm.data.ImageNetInfo(subset)
         names = [f"{known.label_name_to_description(name)}, {name}" for name in known.label_names()]
     return preprocessing.of_timm(config.get("pretrained_cfg", config)).settings() | {"names": names or None} | task
+
+
+def names_by_id(config: dict[str, Any]) -> dict[str, list[str]]:
+    """The setting of that name, for a detector whose ids start above 0 or have gaps."""
+    names = config.get("id2label")
+    detects = "ForObjectDetection" in architecture_of(config) or "detr" in config.get("model_type", "")
+    if not (detects and isinstance(names, dict) and all(key.isdecimal() for key in names)):
+        return {}
+    count = max(map(int, names), default=-1) + 1
+    return {"names_by_id": [str(names.get(str(number), "")) for number in range(count)]} if len(names) < count <= CLASSES_MAX else {}
 
 
 def preparation(model: str, architecture: str) -> dict[str, Any]:
@@ -202,12 +216,12 @@ def exported(module: Wrapped, stated: dict[str, Any], config: dict[str, Any]) ->
     detects = "pred_boxes" in module.outputs
     frame = str(stated.get("resize"))
     padded = stated.get("padded")
-    is_free = frame.startswith(("shorter", "within", "near", "multiple", "none")) or (detects and "size" not in stated)
+    is_free = frame.startswith(("shorter", "within", "near", "multiple", "patches", "none")) or (detects and "size" not in stated)
     has_any_size = is_free and not padded
     size = padded or stated.get("size")
     sides = [list(size.values()) if size else [hub_nets.side_of(config.get("image_size", 224))] * 2] * 2
     if has_any_size:
-        multiple = int(frame.rpartition("-")[2]) if frame.startswith(("near", "multiple")) else 1
+        multiple = int(frame.rpartition("-")[2]) if frame.startswith(("near", "multiple", "patches")) else 1
         sides = [[side + -side % multiple for side in pair] for pair in ([256, 320], [341, 227])]
     axes = ({} if detects else {0: "images"}) | ({2: "height", 3: "width"} if has_any_size else {})
     torch.manual_seed(0)

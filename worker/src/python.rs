@@ -56,6 +56,16 @@ pub(crate) fn describe(folder: &Path) -> anyhow::Result<Vec<u8>> {
     run("describe", &[folder], &[])
 }
 
+/// Whether [`as_onnx`] has to take capitals or punctuation out of these prompts.
+pub(crate) fn rewrites_prompts(model: &Path, prompts: &[Vec<String>]) -> anyhow::Result<bool> {
+    let result = run(
+        "rewrites_prompts",
+        &[model],
+        &[("prompts", &serde_json::to_vec(prompts)?)],
+    )?;
+    Ok(serde_json::from_slice(&result)?)
+}
+
 /// An ONNX file together with the weights that lie in other files.
 pub(crate) fn inline(file: &Path) -> anyhow::Result<Vec<u8>> {
     run("inline", &[file], &[])

@@ -41,6 +41,28 @@ pub struct Decoded {
     pub brightest: Option<u16>,
 }
 
+/// How an image of 16 bits was scaled to 8.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Levels {
+    /// Its highest level.
+    pub brightest: u16,
+    /// The level that became white.
+    pub white: u16,
+}
+
+impl Decoded {
+    /// `None` unless it has 16 bits. It must have been decoded with this fit.
+    pub fn levels(&self, fit: Fit) -> Option<Levels> {
+        let brightest = self.brightest?;
+        let white = match fit.white() {
+            Some(white) => white.get(),
+            None if self.few_bits => white_for(brightest),
+            None => u16::MAX,
+        };
+        Some(Levels { brightest, white })
+    }
+}
+
 /// A picture as stored in its file.
 pub struct Source {
     picture: Picture,

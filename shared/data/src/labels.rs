@@ -2,6 +2,7 @@
 
 pub mod class_names;
 mod coco;
+pub(crate) mod coco_ids;
 mod doubts;
 mod index;
 mod layout;
@@ -9,6 +10,7 @@ pub(crate) mod masks;
 mod numbering;
 mod open;
 pub mod prompts;
+pub(crate) mod run_lengths;
 mod samples;
 mod table;
 mod unlabelled;

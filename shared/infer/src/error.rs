@@ -57,6 +57,8 @@ pub enum Error {
     MissingOutput(String),
     #[error("the model's output {0:?} is not a number; check --mean, --std and --range")]
     NotANumber(String),
+    #[error("the model's output {0:?} is infinite, not a finite number; check --mean, --std and --range")]
+    Infinite(String),
     #[error("the outputs {} are not those of the kind {}: {cause}", outputs.join(", "), kind.name())]
     Outputs {
         outputs: Vec<String>,
@@ -122,6 +124,15 @@ pub enum OutputError {
     Outside,
     #[error("the boxes have no area")]
     NoArea,
+    #[error(
+        "the boxes must be in pixels, but none of their numbers is above {0:.2}. They may be shares of the picture, or offsets from a grid \
+         as in YOLOX; export the model with decoded boxes in pixels"
+    )]
+    NotPixels(f32),
+    #[error(
+        "the boxes must be shares of the picture, from 0 to 1, but their numbers reach {0:.0}; export the model with such boxes"
+    )]
+    NotShares(f32),
 }
 
 impl<R> From<ort::Error<R>> for Error {

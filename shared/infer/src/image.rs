@@ -9,12 +9,13 @@
 //! ```
 
 use std::borrow::Cow;
+use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use imgcalc_codec::encoded::is_encoded;
-use imgcalc_codec::image_file::ScaledReader;
+use imgcalc_codec::image_file::{Decoded, Levels, ScaledReader};
 use imgcalc_codec::{Picture, prepare};
 use imgcalc_native::avif::decode_fitted;
 use imgcalc_native::jpeg::decode_for_model;
@@ -64,6 +65,9 @@ pub struct Image {
     stored: OnceLock<Picture>,
     scaled: Mutex<ScaledReader>,
     size: OnceLock<Size>,
+    /// See [`Image::with_white`].
+    white: Option<NonZeroU16>,
+    levels: OnceLock<Option<Levels>>,
 }
 
 impl Image {
@@ -76,7 +80,19 @@ impl Image {
             stored: OnceLock::new(),
             scaled: Mutex::default(),
             size: OnceLock::new(),
+            white: None,
+            levels: OnceLock::new(),
         }
+    }
+
+    /// Sets the level of a 16-bit file that becomes white, unless the package has its own.
+    pub fn with_white(self, white: Option<NonZeroU16>) -> Image {
+        Image { white, ..self }
+    }
+
+    /// How a 16-bit file was scaled, once it has been decoded.
+    pub fn levels(&self) -> Option<Levels> {
+        *self.levels.get()?
     }
 
     /// The size of its upright picture, once that has been decoded. An `.ic` file has the package's.
@@ -225,8 +241,8 @@ impl Image {
             }
             let (picture, source_size) = match self.contents()? {
                 Contents::Original(file) => {
-                    let decoded = decode_fitted(file, Some(size), fit, Some(channels))
-                        .map_err(InputError::Undecodable)?;
+                    let decoded =
+                        self.decode(fit, |fit| decode_fitted(file, Some(size), fit, Some(channels)))?;
                     (decoded.picture, decoded.source_size)
                 }
                 Contents::Pixels(picture) => (
@@ -240,13 +256,24 @@ impl Image {
         })
     }
 
+    /// Runs a decoder with the white that applies, and notes the levels.
+    fn decode(
+        &self,
+        fit: Fit,
+        decoder: impl FnOnce(Fit) -> Result<Decoded, String>,
+    ) -> Result<Decoded, InputError> {
+        let fit = fit.with_white(fit.white().or(self.white));
+        let decoded = decoder(fit).map_err(InputError::Undecodable)?;
+        self.levels.get_or_init(|| decoded.levels(fit));
+        Ok(decoded)
+    }
+
     /// Its whole picture, with the pixels that Pillow reads. It is too large to keep.
     fn upright(&self, model: &Model) -> Result<Picture, InputError> {
         let picture = match self.contents()? {
             Contents::Original(file) => {
                 let fit = Fit::Stretch.with_white(model.white);
-                decode_for_model(file, None, fit, Some(model.channels))
-                    .map_err(InputError::Undecodable)?
+                self.decode(fit, |fit| decode_for_model(file, None, fit, Some(model.channels)))?
                     .picture
             }
             Contents::Pixels(picture) => picture.clone().with_channels(model.channels)?,

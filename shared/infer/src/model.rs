@@ -1,12 +1,14 @@
 //! A user's model in ONNX Runtime: from pictures to predictions. Proofs and packages both run it through this code.
 
 mod batching;
+mod box_unit;
 mod objects;
 mod outputs;
 mod parts;
 
-pub(crate) use outputs::sigmoid;
+pub use box_unit::check_box_unit;
 pub use outputs::{Array, Element, softmax};
+pub(crate) use outputs::{check_finite, sigmoid};
 pub use parts::Part;
 
 use crate::batches::Sessions;
@@ -231,9 +233,7 @@ impl ModelSession {
                 .get(name)
                 .and_then(|value| Array::of(name, value))
                 .ok_or_else(|| Error::MissingOutput(name.clone()))?;
-            if array.values.iter().any(|value| value.is_nan()) {
-                return Err(Error::NotANumber(name.clone()));
-            }
+            check_finite(name, &array.values)?;
             Ok(array)
         };
         model.outputs.iter().map(named).collect()

@@ -1,7 +1,7 @@
 //! The net of one package in ONNX Runtime: from a batch of prepared images to predictions.
 
 use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES, Sessions};
-use crate::model::{ModelSession, sigmoid, softmax};
+use crate::model::{ModelSession, check_finite, sigmoid, softmax};
 use crate::planes::{self, Prepared};
 use crate::prediction::Prediction;
 use crate::{Error, InputError};
@@ -183,6 +183,10 @@ impl Net {
         if classes == 0 || all.len() != images * classes {
             return Err(Error::Classes);
         }
+        // A student without a confidence leaves the image to its model.
+        if reading == Reading::AsPackaged {
+            check_finite(name, all)?;
+        }
         let probabilities = |own: &[f32]| match reading {
             Reading::AsPackaged => own.into(),
             Reading::Softmax => softmax(own),
@@ -278,6 +282,8 @@ fn objects(
         output::<i64>(outputs, "labels")?,
     );
     let (boxes, _) = output::<f32>(outputs, "boxes")?.as_chunks::<4>();
+    check_finite("scores", scores)?;
+    check_finite("boxes", boxes.as_flattened())?;
     let masks = if has_masks {
         output::<f32>(outputs, "masks")?
     } else {

@@ -4,6 +4,7 @@ use crate::model::Part;
 use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
+use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -133,9 +134,7 @@ impl Prediction {
 
     /// [`Prediction::undo`] for what the last net of a package has found.
     pub fn restore(&mut self, package: &Package, original: Size) {
-        // Behind students, a model that finds places gets only ordinary files.
-        let reads_files = package.reads_pixels() || package.students.is_some();
-        match package.model.as_ref().filter(|_| reads_files) {
+        match model_on_files(package) {
             Some(model) => self.undo(Fit::Model(model.reading_files()), original, model.size),
             None => self.undo(package.fit, original, package.size),
         }
@@ -173,6 +172,25 @@ impl Prediction {
             | Prediction::Text(..) => {}
         }
     }
+}
+
+/// The package's model, if it gets ordinary files. Behind students, a model that finds places always does.
+fn model_on_files(package: &Package) -> Option<&Model> {
+    package
+        .model
+        .as_ref()
+        .filter(|_| package.reads_pixels() || package.students.is_some())
+}
+
+/// Where the input of a model on ordinary files lies in an image of the size `original`. Padding is outside 0 to 1.
+pub fn input_extent(package: &Package, original: Size) -> Option<Edges> {
+    let model = model_on_files(package)?;
+    let resize = model.reading_files();
+    let input = resize.frame.steps(original, model.size).result;
+    let placement = Fit::Model(resize).placement(original, input);
+    let [left, top] = placement.before([0.0; 2], original, input);
+    let [right, bottom] = placement.before([1.0; 2], original, input);
+    Some(Edges([left, top, right, bottom]))
 }
 
 /// A class's name, or its number if the model does not name it.

@@ -54,6 +54,8 @@ pub enum Frame {
     Near { height: u16, width: u16, multiple: u16 },
     /// A [`Frame::Letterbox`] of this size, whose border is shortened by as many whole strides as it has.
     Strided { height: u16, width: u16, stride: u16 },
+    /// The image becomes as large as `count` square patches allow, with its sides rounded up to whole patches, as for SigLIP 2 NaFlex.
+    Patches { count: u16, side: u16 },
 }
 
 /// A frame and a filter, written `crop-256:bicubic`, or `crop-342:bicubic:299x299` with `via`.
@@ -117,6 +119,7 @@ impl Frame {
             | Frame::Within { .. }
             | Frame::Near { .. }
             | Frame::Strided { .. } => Release::V0_3,
+            Frame::Patches { .. } => Release::V0_5,
         }
     }
 
@@ -129,6 +132,7 @@ impl Frame {
                 | Frame::ShorterFloor(..)
                 | Frame::Multiple(_)
                 | Frame::Near { .. }
+                | Frame::Patches { .. }
         )
     }
 
@@ -203,6 +207,22 @@ impl Frame {
             }
             Frame::Within { height, width } => within(height.into(), width.into()),
             Frame::Multiple(multiple) => multiples(sides, multiple, f64::floor),
+            Frame::Patches { count, side } => {
+                let times = |factor: f64| multiples(sides.map(|length| length * factor), side, f64::ceil);
+                // transformers bisects this range. The exact factor would sometimes give one more row of patches.
+                let mut low = 1e-6;
+                let mut high = 100.0;
+                while high - low >= 1e-5 {
+                    let middle = (low + high) / 2.0;
+                    let [height, width] = times(middle);
+                    if height * width <= f64::from(count) * f64::from(side) * f64::from(side) {
+                        low = middle;
+                    } else {
+                        high = middle;
+                    }
+                }
+                times(low)
+            }
             Frame::Near {
                 height,
                 width,
@@ -302,6 +322,7 @@ impl fmt::Display for Frame {
             Frame::Unchanged => f.write_str("none"),
             Frame::ShorterFloor(length, most, multiple) => write!(f, "shorter-{length}-{most}-{multiple}"),
             Frame::Multiple(multiple) => write!(f, "multiple-{multiple}"),
+            Frame::Patches { count, side } => write!(f, "patches-{count}-{side}"),
             Frame::Within { height, width } => write!(f, "within-{height}x{width}"),
             Frame::Near {
                 height,
@@ -345,6 +366,9 @@ impl FromStr for Frame {
                 .zip(pixels(multiple))
                 .map(|((length, most), multiple)| Frame::ShorterFloor(length, most, multiple)),
             ["multiple", multiple] => pixels(multiple).map(Frame::Multiple),
+            ["patches", count, side] => pixels(count)
+                .zip(pixels(side))
+                .map(|(count, side)| Frame::Patches { count, side }),
             ["within", size] => sides(size).map(|(height, width)| Frame::Within { height, width }),
             ["near", size, multiple] => {
                 sides(size)
@@ -367,7 +391,7 @@ impl FromStr for Frame {
             _ => None,
         };
         frame.ok_or_else(|| format!("write stretch, crop-256, crop-256-floor, squash-256, letterbox, letterbox-640x640-32, shorter-800-1333, \
-            shorter-512-864-16, within-480x480, near-518x518-14, multiple-32 or none, with lengths from 1 to {}", Frame::LENGTH_MAX))
+            shorter-512-864-16, within-480x480, near-518x518-14, multiple-32, patches-256-16 or none, with lengths from 1 to {}", Frame::LENGTH_MAX))
     }
 }
 
@@ -425,6 +449,7 @@ mod tests {
             ("near-518x518-14", [480, 640], [518, 686], 0),
             ("near-518x518-14", [371, 500], [378, 518], 0),
             ("multiple-32", [371, 500], [352, 480], 0),
+            ("patches-256-16", [371, 500], [224, 288], 0),
             ("letterbox-640x640-32", [720, 1280], [384, 640], 12),
             ("letterbox-320x640-32", [1080, 810], [320, 256], 0),
         ] {

@@ -35,6 +35,9 @@ pub struct Settings {
     /// One or more for each class.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub prompts: Vec<Vec<String>>,
+    /// The names as a detector takes them, if their ids start above 0 or have gaps. An unused id has an empty name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub names_by_id: Option<Vec<String>>,
 }
 
 /// A model to add to a base.
@@ -54,6 +57,11 @@ impl Settings {
     /// These settings, completed by others. A range replaces the mean and the deviation too, which refer to it.
     pub fn or(self, other: Settings) -> Settings {
         let is_same_range = self.range.is_none_or(|range| range == other.range.unwrap_or(1.0));
+        let (names, names_by_id) = if self.names.is_some() || self.names_by_id.is_some() {
+            (self.names, self.names_by_id)
+        } else {
+            (other.names, other.names_by_id)
+        };
         Settings {
             kind: self.kind.or(other.kind),
             output: self.output.or(other.output),
@@ -74,7 +82,8 @@ impl Settings {
             padded: other
                 .padded
                 .filter(|_| self.resize.is_none() || self.resize == other.resize),
-            names: self.names.or(other.names),
+            names,
+            names_by_id,
             detect: self.detect,
             prompts: self.prompts,
         }

@@ -154,6 +154,6 @@ def test_what_a_model_says_and_gives_is_not_overruled():
     export(lambda x: (torch.sigmoid(x[:, :, 0, 0]), x), ["y", "heat"])
     assert added()["unread"] == ["heat"] and "comes from a sigmoid" in refusal("--kind classifier")
     export(queries, ["output0"])
-    assert "out of order" in refusal("--kind yolo-nms")
+    assert "boxes must be in pixels" in refusal("--kind yolo-nms")
     export(queries, ["output0"], **RTDETR | {"head": "Other"})
     assert 'its head is "Other"' in refusal()

@@ -89,6 +89,17 @@ def with_words(kind, words):
         text = sizes | {"vocab_size": len(tokens), "eos_token_id": len(tokens) - 1, "max_position_embeddings": 24}
         model = transformers.CLIPModel(transformers.CLIPConfig(text_config=text, vision_config=vision, projection_dim=8))
         processor = transformers.CLIPProcessor(transformers.CLIPImageProcessor(size={"shortest_edge": 32}, crop_size=32), tokenizer)
+    elif kind.startswith("siglip2"):
+        tokens = ["<pad>", "<eos>", "<bos>", "<unk>", "<mask>", "▁", *sorted(set("".join(words)))]
+        tokenizer = transformers.GemmaTokenizer(vocab={token: at for at, token in enumerate(tokens)}, padding_side="right", model_input_names=["input_ids"])
+        text = sizes | {"vocab_size": len(tokens), "max_position_embeddings": 24}
+        if kind == "siglip2":
+            model = transformers.SiglipModel(transformers.SiglipConfig(text_config=text, vision_config=vision))
+            processor = transformers.SiglipProcessor(transformers.SiglipImageProcessor(size={"height": 32, "width": 32}), tokenizer)
+        else:
+            model = transformers.Siglip2Model(transformers.Siglip2Config(text_config=text, vision_config=sizes | {"num_patches": 16}))
+            processor = transformers.Siglip2Processor(transformers.Siglip2ImageProcessor(max_num_patches=12), tokenizer)
+        torch.nn.init.constant_(model.logit_scale, 3)
     else:
         pieces = io.BytesIO()
         sentencepiece.SentencePieceTrainer.train(sentence_iterator=iter(words), model_writer=pieces, model_type="char", vocab_size=16, minloglevel=2)
@@ -123,6 +134,26 @@ def test_prompts_make_the_classifier_of_the_model_s_own_library(kind):
     prompt, fault = {"clip": ("Green", "as the same"), "siglip": ("red " * 30, "shorten it")}[kind]
     ended = subprocess.run([*COMMAND, "find", "photos", "--model", kind, "--prompts", "green", prompt], capture_output=True, text=True, check=False)
     assert ended.returncode == 1 and fault in ended.stderr
+
+
+@pytest.mark.parametrize("kind", ["siglip2", "siglip2-naflex"])
+def test_siglip_2_gets_its_prompts_in_lower_case_and_without_punctuation(kind):
+    tiny.photos("photos", 3)
+    Image.open("photos/red/2.jpg").resize((40, 130)).save("photos/tall.png")
+    typed = ["A Deer.", "red_fox, asleep!"]
+    plain = ["a deer", "red fox asleep"]
+    model, processor = with_words(kind, typed + plain)
+    imgcalc.predict("photos", model=kind, prompts=typed, out="t.jsonl", program=COMMAND[0])
+    rows = [json.loads(line) for line in Path("t.jsonl").read_text().splitlines()]
+    images = processor.image_processor([ImageOps.exif_transpose(Image.open(Path("photos", row["file"]))) for row in rows], return_tensors="pt")
+
+    def best(texts):
+        tokens = processor.tokenizer(texts, padding="max_length", max_length=24, return_tensors="pt").input_ids
+        return model(input_ids=tokens, **images).logits_per_image.softmax(1).detach().max(1)
+
+    assert [row["class"] for row in rows] == [typed[at] for at in best(plain).indices]
+    confidences = pytest.approx([row["confidence"] for row in rows], abs=0.002)
+    assert best(plain).values.tolist() == confidences and best(typed).values.tolist() != confidences
 
 
 def test_a_later_find_with_other_options_leaves_an_earlier_spec_its_model():

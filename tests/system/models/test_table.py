@@ -3,6 +3,7 @@
 import collections
 import csv
 import json
+import re
 import shutil
 import time
 import timeit
@@ -99,7 +100,7 @@ def test_coco_results_have_a_detector_s_boxes_in_pixels_and_a_table_beside_them(
     Path("photos/99.jpg").write_text("hello")
     detector = tiny.Detector("yolo")
     detector.save("model.onnx")
-    run("predict photos --model model.onnx --filter bilinear --out boxes.json")
+    assert "--labels" in run("predict photos --model model.onnx --filter bilinear --out boxes.json").stderr
     results = json.loads(Path("boxes.json").read_text())
     rows = list(csv.DictReader(Path("boxes.images.csv").read_text().splitlines()))
     assert rows[0]["error"] and not rows[0]["objects"] and len(rows) == 25 and results
@@ -114,6 +115,71 @@ def test_coco_results_have_a_detector_s_boxes_in_pixels_and_a_table_beside_them(
         assert [one["class"] for one in json.loads(row["objects"])] == [tiny.CLASSES[2 - one["category_id"]] for one in own] == [name for name, _ in seen]
         for one, (_, (left, top, right, bottom)) in zip(own, seen, strict=True):
             assert one["bbox"] == pytest.approx([left, top, right - left, bottom - top], abs=0.05)
+
+
+def export_fixed(outputs, **metadata):
+    """A model that gives these arrays for every image."""
+    export(lambda x: tuple(values + 0 * x.mean() for values in outputs.values()), list(outputs), **metadata)
+
+
+def covered(segmentation):
+    """The pixels of COCO's packed run lengths."""
+    counts = []
+    for digits in re.findall("[P-o]*[0-O]", segmentation["counts"]):
+        number = sum((ord(digit) - 48) % 32 * 32**place for place, digit in enumerate(digits)) - (digits[-1] >= "@") * 32 ** len(digits)
+        counts.append(number + (counts[-2] if len(counts) > 2 else 0))
+    return np.repeat(np.arange(len(counts)) % 2, counts).reshape(segmentation["size"], order="F")
+
+
+def test_coco_results_have_the_ids_of_the_annotations_and_masks_and_key_points():
+    Image.new("RGB", (128, 64)).save("dog.jpg")
+    Path("labels.json").write_text(json.dumps({"images": [{"id": 0, "file_name": "dog.jpg"}], "categories": [{"id": 18, "name": "dog"}]}))
+
+    def result(task, more, **outputs):
+        anchors = torch.zeros(1, 6 + len(more), 21)
+        anchors[0, :, 0] = torch.tensor([16, 16, 20, 8, 0, 0.9, *more])
+        export_fixed({"output0": anchors, **outputs}, task=task, imgsz="[32, 32]", names="{0: 'cat', 1: 'dog'}", kpt_shape="[2, 3]")
+        imgcalc.predict("dog.jpg", model="net.onnx", out=f"{task}.json", labels=Path("labels.json"), program=COMMAND[0])
+        (found,) = json.loads(Path(f"{task}.json").read_text())
+        assert (found["image_id"], found["category_id"], found["bbox"]) == (0, 18, [24, 16, 80, 32])
+        return found
+
+    triangle = torch.ones(32, 32).tril()
+    expected = np.zeros((64, 128))
+    expected[16:48, 24:104] = np.kron(triangle[12:20, 6:26].numpy(), np.ones((4, 4)))
+    np.testing.assert_array_equal(covered(result("segment", [1], output1=triangle[None, None] - 0.5)["segmentation"]), expected)
+    assert result("pose", [8, 14, 0.5, 20, 18, 1])["keypoints"] == [32, 24, 0.5, 80, 40, 1]
+    assert result("obb", [0])["segmentation"] == [[104, 48, 104, 16, 24, 16, 24, 48]]
+
+
+def test_a_detector_s_objects_all_stay_and_get_the_names_of_their_ids():
+    Image.new("RGB", (32, 32)).save("a.jpg")
+    logits = torch.full((1, 400, 91), -9.0)
+    logits[..., 18] = 3
+    export_fixed({"dets": torch.full((1, 400, 4), 0.5), "labels": logits})
+    options = {"model": "net.onnx", "out": "t.jsonl", "program": COMMAND[0]}
+    with pytest.raises(imgcalc.PredictError, match="91 classes, but 80 names"):
+        imgcalc.predict("a.jpg", model_classes=[f"class {number}" for number in range(80)], **options)
+    imgcalc.predict("a.jpg", model_classes={1: "person", 18: "dog", 90: "toothbrush"}, **options)
+    assert [found["class"] for found in lines("t.jsonl")[0]["objects"]] == ["dog"] * 400
+    export_fixed({"logits": torch.tensor([[1.0, 2.0]])})
+    with pytest.raises(imgcalc.PredictError, match="output 0 has no name"):
+        imgcalc.predict("a.jpg", model_classes={1: "cat", 2: "dog"}, **options)
+
+
+def test_a_table_has_one_white_and_an_error_for_an_infinite_value():
+    Path("scans").mkdir()
+    for level in [0, 4000, 4200]:
+        Image.fromarray(np.full((8, 8), level, np.uint16)).save(f"scans/{level}.png")
+    export(lambda x: x.log().mean((1, 2, 3))[:, None], ["y"])
+    line = f"predict scans {PLAIN} --tolerance 1 --out t.jsonl"
+    assert ask(line)["white"] == 65535
+    black, *rows = lines("t.jsonl")
+    assert "infinite" in black["error"] and np.exp([row["values"][0] for row in rows]) == pytest.approx([0.061, 0.064], abs=0.002)
+    Path("scans/0.png").unlink()
+    text = " ".join(run(f"{line} --white 8000").stdout.split())
+    assert "answered again 2, because" in text and "rows dropped 1," in text and "level 8000" in text
+    assert np.exp([row["values"][0] for row in lines("t.jsonl")]) == pytest.approx([0.5, 0.525], abs=0.003)
 
 
 def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
@@ -136,6 +202,8 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
     by_student = np.array([row["step"] != "model" for row in rows])
     assert len(rows) == 4000 and by_student.sum() > 1000 and np.mean(before != after) <= 0.15
     assert np.mean(after[before == "red"] == "red") >= 0.8 and np.mean((before != after)[~by_student]) < 0.01
+    confidences = np.array([row["confidence"] for row in rows])
+    assert proof["is_calibrated"] and 0.35 < np.mean(confidences >= np.median(confidences[~by_student])) < 0.75
     assert proof["classes"]["proofs"][1]["of"] == {"class": "red"}
     shutil.copy("photos/red/2.jpg", "photos/new.jpg")
     text = " ".join(run(line).stdout.split())

@@ -1,5 +1,6 @@
 //! Finds out how a model is run, tries that, and adds the model to a base under a name.
 
+mod detector;
 pub mod file;
 mod kind;
 mod pattern;
@@ -109,10 +110,13 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
             note!("warning: against the model's own library, the preprocessing that you chose {difference}");
         }
     }
-    let mut names = settings
-        .names
-        .filter(|_| !matches!(model.answer(), Answer::Neighbour | Answer::Numbers))
-        .unwrap_or_default();
+    let classes = detector::class_count(model.kind, rules.parts, &read);
+    let mut names = match model.answer() {
+        Answer::Objects => detector::names(model.kind, classes, &settings)?,
+        Answer::Neighbour | Answer::Numbers => Vec::new(),
+        Answer::Class | Answer::Labels | Answer::Regions | Answer::Text => names_in_order(&settings)?,
+    };
+    let is_corrected = stated.has_rewritten_prompts || model.kind.detects() && settings.names_by_id.is_some();
     // An alphabet usually leaves the blank out, and a yes-or-no model may name both answers.
     match rules.blank {
         Some(blank) if names.len() + 1 == width => names.insert(blank.into(), String::new()),
@@ -121,12 +125,16 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     }
     let picture = pattern::picture(&model)?;
     let start = cpu_time();
-    session.predict(&model, &[&picture])?;
+    match session.predict(&model, &[&picture]) {
+        // The test picture has black pixels, whose logarithm is infinite. Other images may still get answers.
+        Ok(_) | Err(imgcalc_infer::Error::Infinite(_)) => {}
+        Err(why) => return Err(why.into()),
+    }
     // The time decides which students compete, so the same command must find the same one.
     let known = nets::model_by_name(base, &source.name).ok();
     let known = known.filter(|known| (known.model.digest, known.model.size) == (digest, model.size));
     let seconds = known.map_or((cpu_time() - start).as_secs_f64(), |known| known.seconds);
-    model.detected = detected(&given.detect, &model, &names, width)?;
+    model.detected = detected(&given.detect, &model, &names, classes.unwrap_or(0))?;
     if given.names.is_some() && model.answer() == Answer::Neighbour {
         note!("warning: an embedder has no classes; --prompts makes a classifier of a CLIP or SigLIP model");
     }
@@ -150,9 +158,21 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
             origin,
             seconds,
             unread,
+            is_corrected,
         },
         bytes,
     ))
+}
+
+/// Only a detector's classes may be numbered with gaps.
+fn names_in_order(settings: &Settings) -> anyhow::Result<Vec<String>> {
+    let gap = settings.names_by_id.iter().flatten().position(String::is_empty);
+    if let Some(gap) = gap.filter(|_| settings.names.is_none()) {
+        bail!(
+            "--model-classes: output {gap} has no name; number the names from 0 without gaps, in the order of the model's outputs"
+        );
+    }
+    Ok(settings.names.clone().unwrap_or_default())
 }
 
 /// The outputs that `--detect` names.

@@ -3,7 +3,8 @@
 use crate::run::worker_program;
 use anyhow::{Context, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use imgcalc_data::{class_names, prompts};
+use imgcalc_data::class_names::{self, ClassNames};
+use imgcalc_data::prompts;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::fit::{Filter, Frame};
 use imgcalc_shared::format::Size;
@@ -19,7 +20,7 @@ pub(crate) struct ModelArgs {
     /// How an image gets the model's size: stretch; crop-256 (shorter side to 256, then the centre); letterbox; shorter-800-1333; or none.
     ///
     /// Also letterbox-640x640-32 (padded only to a multiple of 32), within-480x480 (as large as fits), shorter-512-864-16 (YOLOS),
-    /// near-518x518-14 (DPT and Depth Anything) and multiple-32 (GLPN).
+    /// near-518x518-14 (DPT and Depth Anything), multiple-32 (GLPN) and patches-256-16 (SigLIP 2 NaFlex).
     #[arg(long, value_name = "RULE", help_heading = HEADING)]
     resize: Option<Frame>,
     /// Pillow's nearest, bilinear, bicubic or lanczos; torch-bilinear or torch-bicubic; or opencv.
@@ -108,6 +109,13 @@ impl ModelArgs {
         name: &str,
     ) -> anyhow::Result<ModelFacts> {
         let (prompted, prompts): (Vec<_>, Vec<_>) = self.prompted().context("--prompts")?.into_iter().unzip();
+        let names = match &self.model_classes {
+            Some(given) => names(given).context("--model-classes")?,
+            None => ClassNames {
+                in_order: (!prompted.is_empty()).then_some(prompted),
+                by_id: None,
+            },
+        };
         let settings = Settings {
             detect: self.detect.clone(),
             prompts,
@@ -128,13 +136,8 @@ impl ModelArgs {
             loss: self.loss,
             parts: None,
             padded: None,
-            names: self
-                .model_classes
-                .as_deref()
-                .map(names)
-                .transpose()
-                .context("--model-classes")?
-                .or((!prompted.is_empty()).then_some(prompted)),
+            names: names.in_order,
+            names_by_id: names.by_id,
         };
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(
@@ -217,19 +220,27 @@ fn by_channel(text: &str) -> Result<[f64; 3], &'static str> {
     }
 }
 
-fn names(given: &str) -> anyhow::Result<Vec<String>> {
+fn names(given: &str) -> anyhow::Result<ClassNames> {
     let file = imgcalc_program::arguments::local(given)
         .ok()
         .filter(|file| file.exists() || !given.contains(',') && given.contains(['.', '/']));
     let names = match file {
         Some(file) => class_names::read(&file).with_context(|| printable_path(&file))?,
-        None => given
-            .split(',')
-            .map(str::trim)
-            .filter(|name| !name.is_empty())
-            .map(String::from)
-            .collect(),
+        None => ClassNames {
+            in_order: Some(
+                given
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|name| !name.is_empty())
+                    .map(String::from)
+                    .collect(),
+            ),
+            by_id: None,
+        },
     };
-    ensure!(!names.is_empty(), "there is no name in {given:?}");
+    ensure!(
+        !names.in_order.as_ref().is_some_and(Vec::is_empty),
+        "there is no name in {given:?}"
+    );
     Ok(names)
 }

@@ -138,6 +138,7 @@ fn resized(resize: Resize, input: Size) -> Vec<String> {
         | Frame::Shorter(..)
         | Frame::ShorterFloor(..)
         | Frame::Multiple(_)
+        | Frame::Patches { .. }
         | Frame::Within { .. }
         | Frame::Near { .. } => Vec::new(),
         Frame::Crop(_) | Frame::Squash(_) => vec![corner("round"), crop],
@@ -203,6 +204,14 @@ fn size_of(frame: Frame, Size { height, width }: Size) -> Vec<String> {
             format!("size = [max(round(side * factor / {multiple}), 1) * {multiple} for side in image.size]"),
         ],
         Frame::Multiple(multiple) => floor("image.size", multiple),
+        Frame::Patches { count, side } => vec![
+            "low, high = 1e-6, 100".into(),
+            "while high - low >= 1e-5:".into(),
+            "    middle = (low + high) / 2".into(),
+            format!("    fits = np.ceil(np.multiply(image.size, middle) / {side}).prod() <= {count}"),
+            "    low, high = (middle, high) if fits else (low, middle)".into(),
+            format!("size = [int(np.ceil(side * low / {side})) * {side} for side in image.size]"),
+        ],
         Frame::Shorter(length, most) => shorter(length, most, "round(new) == short"),
         Frame::ShorterFloor(length, most, multiple) => [
             shorter(length, most, "round(new) == short == image.height"),

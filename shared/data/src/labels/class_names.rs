@@ -9,12 +9,13 @@ use crate::sources::text;
 use anyhow::{Context, bail, ensure};
 use csv::StringRecord;
 use imgcalc_program::note;
+use imgcalc_shared::dataset::CLASSES_MAX;
 use serde::{Deserialize, de};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-const BYTES_MAX: u64 = 4 << 20;
+const BYTES_MAX: u64 = 64 << 20;
 /// The keys under which settings hold the names, and the headings of columns. Earlier ones are preferred.
 const KEYS: &str = "id2label label2id names label_names class_names classes labels categories idx_to_class class_to_idx \
     class_indices pretrained_cfg";
@@ -24,8 +25,26 @@ const NUMBER_HEADINGS: &str = "index idx classindex labelindex output classid la
 /// Maximum number of titles and comments above the headings.
 const TITLE_ROWS_MAX: usize = 10;
 
+/// What a file of names means depends on the kind of model. At least one of the two readings exists.
+#[derive(Debug, Default, PartialEq)]
+pub struct ClassNames {
+    /// A name for each output.
+    pub in_order: Option<Vec<String>>,
+    /// For a detector, if the file has ids that start above 0 or have gaps. An unused id has an empty name.
+    pub by_id: Option<Vec<String>>,
+}
+
+/// What the numbers in a file are taken for.
+#[derive(Clone, Copy, PartialEq)]
+enum Numbering {
+    /// From 0, without gaps. Numbers from 1 are often those of folders, which training sorts as text.
+    Outputs,
+    /// A detector's ids.
+    Ids,
+}
+
 /// The names in a file.
-pub fn read(path: &Path) -> anyhow::Result<Vec<String>> {
+pub fn read(path: &Path) -> anyhow::Result<ClassNames> {
     let (text, encoding) = text::decoded("it", local_files::read(path, BYTES_MAX)?)?;
     let names = parse(&text, &path.to_string_lossy())?;
     if encoding == encoding_rs::WINDOWS_1252 {
@@ -36,7 +55,22 @@ pub fn read(path: &Path) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-fn parse(text: &str, file: &str) -> anyhow::Result<Vec<String>> {
+/// The names in the text of a file with this name.
+pub fn parse(text: &str, file: &str) -> anyhow::Result<ClassNames> {
+    let by_id = parse_as(text, file, Numbering::Ids);
+    Ok(match parse_as(text, file, Numbering::Outputs) {
+        Ok(names) => ClassNames {
+            by_id: by_id.ok().filter(|by_id| *by_id != names && are_distinct(by_id)),
+            in_order: Some(names),
+        },
+        Err(_) => ClassNames {
+            in_order: None,
+            by_id: Some(by_id?),
+        },
+    })
+}
+
+fn parse_as(text: &str, file: &str, numbering: Numbering) -> anyhow::Result<Vec<String>> {
     ensure!(
         !text.contains('\0'),
         "it is not text; write one name on each line"
@@ -55,13 +89,13 @@ fn parse(text: &str, file: &str) -> anyhow::Result<Vec<String>> {
         ['[', '"' | '\'' | '{'] | ['{', '"' | '\'' | '0'..='9']
     );
     match serde_json::from_str::<Value>(text) {
-        Ok(value) if value.is_array() || value.is_object() => return of_json(&value),
+        Ok(value) if value.is_array() || value.is_object() => return of_json(&value, numbering),
         Err(why) if is_literal => {
             // YAML also reads lists and dictionaries as Python prints them.
             let Listed(value) = yaml::parse(text)
                 .ok()
                 .with_context(|| format!("it is not valid JSON: {why}"))?;
-            return of_json(&value);
+            return of_json(&value, numbering);
         }
         Err(why) if ends_in(file, &["json"]) && text.contains(['[', '{']) => {
             bail!("it is not valid JSON: {why}")
@@ -73,15 +107,15 @@ fn parse(text: &str, file: &str) -> anyhow::Result<Vec<String>> {
         let Listed(value) = listed
             .or_else(|why| yaml::parse(text).map_err(|_| why))
             .context("its YAML has no list of `names`")?;
-        return of_json(&value);
+        return of_json(&value, numbering);
     }
-    Ok(of_table(text, ends_in(file, &["csv", "tsv"]))?
-        .or_else(|| without_numbers(&lines))
+    Ok(of_table(text, ends_in(file, &["csv", "tsv"]), numbering)?
+        .or_else(|| without_numbers(&lines, numbering))
         .unwrap_or_else(|| lines.into_iter().map(String::from).collect()))
 }
 
 /// The names in a list, in an object from numbers to names or back, or in settings that hold one of these.
-pub fn of_json(value: &Value) -> anyhow::Result<Vec<String>> {
+fn of_json(value: &Value, numbering: Numbering) -> anyhow::Result<Vec<String>> {
     let unknown = || {
         format!(
             "it must be a list of names, or pair each name with its number, also under a key such as `id2label` or `names`, but has {}",
@@ -109,7 +143,7 @@ pub fn of_json(value: &Value) -> anyhow::Result<Vec<String>> {
         Value::Object(fields) => {
             let mut inner = KEYS.split(' ').filter_map(|key| fields.get(key));
             if let Some(inner) = inner.find(|inner| inner.is_array() || inner.is_object()) {
-                return of_json(inner);
+                return of_json(inner, numbering);
             }
             let are_keys_names =
                 fields.values().all(Value::is_number) || fields.keys().any(|key| number(key).is_none());
@@ -130,6 +164,7 @@ pub fn of_json(value: &Value) -> anyhow::Result<Vec<String>> {
             .with_context(unknown)?
             .iter()
             .map(|(number, name)| (number.as_str(), name.as_str())),
+        numbering,
     )
 }
 
@@ -145,23 +180,28 @@ fn number(text: &str) -> Option<usize> {
     text.strip_suffix(".0").unwrap_or(text).trim().parse().ok()
 }
 
-/// Numbers from 1 are refused, because they are often those of folders, which training sorts as text.
-fn in_order<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> anyhow::Result<Vec<String>> {
+fn in_order<'a>(
+    pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
+    numbering: Numbering,
+) -> anyhow::Result<Vec<String>> {
     let mut names = BTreeMap::new();
     for (text, name) in pairs {
-        let output =
-            number(text).with_context(|| format!("\"{}\" is not the number of an output", shown(text)))?;
+        let output = number(text)
+            .filter(|output| *output < CLASSES_MAX)
+            .with_context(|| format!("\"{}\" is not the number of an output", shown(text)))?;
         ensure!(
             names.insert(output, name.to_string()).is_none(),
             "output {output} is named twice; keep one name"
         );
     }
-    if let Some(gap) = (0..names.len()).find(|output| !names.contains_key(output)) {
-        bail!(
-            "output {gap} has no name; number the names from 0 without gaps, in the order of the model's outputs"
-        );
-    }
-    Ok(names.into_values().collect())
+    let count = names.last_key_value().map_or(0, |(last, _)| last + 1);
+    ensure!(
+        numbering == Numbering::Ids || count == names.len(),
+        "its numbers have gaps"
+    );
+    Ok((0..count)
+        .map(|output| names.remove(&output).unwrap_or_default())
+        .collect())
 }
 
 fn column<'a>(headings: impl IntoIterator<Item = &'a str>, known: &str) -> Option<usize> {
@@ -180,7 +220,7 @@ fn cells(rows: &[StringRecord], column: usize) -> impl Iterator<Item = &str> {
 }
 
 /// `None` if it is no table. Names have commas too, so it takes headings, a column of numbers or the file's extension to make one.
-fn of_table(text: &str, is_table: bool) -> anyhow::Result<Option<Vec<String>>> {
+fn of_table(text: &str, is_table: bool, numbering: Numbering) -> anyhow::Result<Option<Vec<String>>> {
     let tables = b"\t;|,".map(|byte| rows(text, Separator::Byte(byte)).collect::<Vec<_>>());
     for rows in &tables {
         let is_headings = |row: &StringRecord| {
@@ -190,7 +230,7 @@ fn of_table(text: &str, is_table: bool) -> anyhow::Result<Option<Vec<String>>> {
                 && (is_table || column(row, NUMBER_HEADINGS).is_some())
         };
         if let Some(at) = rows.iter().take(TITLE_ROWS_MAX).position(is_headings) {
-            return under_headings(&rows[at], &rows[at + 1..]).map(Some);
+            return under_headings(&rows[at], &rows[at + 1..], numbering).map(Some);
         }
     }
     for (rows, numbers) in tables.iter().flat_map(|rows| [(rows, 0), (rows, 1)]) {
@@ -198,7 +238,7 @@ fn of_table(text: &str, is_table: bool) -> anyhow::Result<Option<Vec<String>>> {
         // The headings may be in any language.
         let has_headings = rows.first().is_some_and(|row| row.len() > 1 && !is_numbered(row));
         let rows = &rows[usize::from(has_headings)..];
-        let names = in_order(cells(rows, numbers).zip(cells(rows, 1 - numbers)));
+        let names = in_order(cells(rows, numbers).zip(cells(rows, 1 - numbers)), numbering);
         if rows.len() > 1 && rows.iter().all(is_numbered) && (is_table || names.is_ok()) {
             ensure!(
                 rows.iter().all(|row| filled(row) == 2),
@@ -238,12 +278,24 @@ fn of_table(text: &str, is_table: bool) -> anyhow::Result<Option<Vec<String>>> {
     ))
 }
 
-fn under_headings(headings: &StringRecord, rows: &[StringRecord]) -> anyhow::Result<Vec<String>> {
-    let counts = |at: &usize| in_order(cells(rows, *at).map(|cell| (cell, ""))).is_ok();
+fn under_headings(
+    headings: &StringRecord,
+    rows: &[StringRecord],
+    numbering: Numbering,
+) -> anyhow::Result<Vec<String>> {
+    let counts = |at: &usize| in_order(cells(rows, *at).map(|cell| (cell, "")), Numbering::Outputs).is_ok();
+    // Without a known heading, numbers could also be counts of images.
+    let has_ids = |at: &usize| {
+        let ids = || cells(rows, *at).map(number);
+        numbering == Numbering::Ids
+            && matches!(ids().next(), Some(Some(0 | 1)))
+            && ids().is_sorted_by(|id, next| id < next)
+    };
     // An `id` may be WordNet's.
     let numbers = column(headings, NUMBER_HEADINGS)
         .filter(|&at| cells(rows, at).any(|cell| !cell.starts_with(['n', '/'])))
-        .or_else(|| (0..headings.len()).rev().find(counts));
+        .or_else(|| (0..headings.len()).rev().find(counts))
+        .or_else(|| (0..headings.len()).rev().find(has_ids));
     let others = headings
         .iter()
         .enumerate()
@@ -259,21 +311,29 @@ fn under_headings(headings: &StringRecord, rows: &[StringRecord]) -> anyhow::Res
         );
     }
     match numbers {
-        Some(numbers) => in_order(cells(rows, numbers).zip(cells(rows, names))),
+        Some(numbers) => in_order(cells(rows, numbers).zip(cells(rows, names)), numbering),
         None => Ok(cells(rows, names).map(String::from).collect()),
     }
 }
 
 /// The names in lines such as `0 cat` or `0: cat`. `None` if the numbers belong to the names, as in `0 stars` and `2 stars`.
-fn without_numbers(lines: &[&str]) -> Option<Vec<String>> {
+fn without_numbers(lines: &[&str], numbering: Numbering) -> Option<Vec<String>> {
     let pairs: Vec<_> = lines
         .iter()
         .map(|line| line.split_once([' ', '\u{a0}', '\t', ':']))
         .collect::<Option<_>>()?;
-    let names = in_order(pairs.into_iter().map(|(number, name)| (number, name.trim()))).ok()?;
-    // ImageNet has two cranes.
-    let distinct = names.iter().collect::<BTreeSet<_>>().len();
-    (10 * distinct >= 9 * names.len()).then_some(names)
+    in_order(
+        pairs.into_iter().map(|(number, name)| (number, name.trim())),
+        numbering,
+    )
+    .ok()
+    .filter(|names| are_distinct(names))
+}
+
+/// Allows a few repeated names, because ImageNet has two cranes.
+fn are_distinct(names: &[String]) -> bool {
+    let used = || names.iter().filter(|name| !name.is_empty());
+    10 * used().collect::<BTreeSet<_>>().len() >= 9 * used().count()
 }
 
 #[derive(Deserialize)]
@@ -358,8 +418,39 @@ mod tests {
             let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
             for bytes in [text.as_bytes(), marked.as_bytes(), &wide] {
                 std::fs::write(&file, bytes).unwrap();
-                assert_eq!(read(&file).expect(text), ["Öl, raw", "1.10", "True"], "{text}");
+                let names = read(&file).expect(text);
+                assert_eq!(names.in_order.expect(text), ["Öl, raw", "1.10", "True"], "{text}");
+                assert_eq!(names.by_id, None, "{text}");
             }
+        }
+    }
+
+    #[test]
+    fn ids_may_start_at_one_and_have_gaps_in_every_kind_of_file() {
+        for (file, text) in [
+            ("a.txt", "1 cat\n3 hot dog"),
+            ("a.txt", "3: hot dog\n1: cat"),
+            ("a.txt", "1\tcat\n3\thot dog"),
+            ("a.txt", "{1: 'cat', 3: 'hot dog'}"),
+            ("a.json", r#"{"cat": 1, "hot dog": 3}"#),
+            ("a.json", r#"{"id2label": {"1": "cat", "3": "hot dog"}}"#),
+            (
+                "a.json",
+                r#"{"categories": [{"id": 1, "name": "cat"}, {"id": 3, "name": "hot dog"}]}"#,
+            ),
+            ("a.yaml", "names:\n  1: cat\n  3: hot dog"),
+            ("a.csv", "cat;1\nhot dog;3"),
+            ("a.csv", "id,name\n3,hot dog\n1,cat"),
+            ("a.csv", "number,name\n1,cat\n3,hot dog"),
+        ] {
+            assert_eq!(
+                parse(text, file).unwrap().by_id.expect(text),
+                ["", "cat", "", "hot dog"]
+            );
+        }
+        assert_eq!(parse("0,a\n2,b", "a.csv").unwrap().in_order, None);
+        for text in ["name,images\ncat,40\ndog,70", "30 km/h\n50 km/h"] {
+            assert_eq!(parse(text, "a.csv").unwrap().by_id, None);
         }
     }
 
@@ -373,10 +464,13 @@ mod tests {
             "label, torn\nlabel, whole",
             "1,5 l\n2,5 l",
         ] {
-            assert_eq!(parse(text, "a.txt").unwrap().join("\n"), text);
+            assert_eq!(parse(text, "a.txt").unwrap().in_order.unwrap().join("\n"), text);
         }
         assert_eq!(
-            parse(r#"{"0": 1, "1": 2, "2": 0}"#, "a").unwrap(),
+            parse(r#"{"0": 1, "1": 2, "2": 0}"#, "a")
+                .unwrap()
+                .in_order
+                .unwrap(),
             ["2", "0", "1"]
         );
     }
@@ -384,12 +478,15 @@ mod tests {
     #[test]
     fn a_doubtful_file_of_names_is_refused_with_its_cause() {
         for (file, text, cause) in [
-            ("a.json", r#"{"1": "a", "2": "b"}"#, "output 0 has no name"),
+            (
+                "a.json",
+                r#"{"1": "a", "70000": "b"}"#,
+                "not the number of an output",
+            ),
             ("a.json", r#"{"a": 0, "b": 0}"#, "named twice"),
             ("a.json", r#"{"model_type": "vit"}"#, "id2label"),
             ("a.txt", "[\"a\",\n\"b\"", "not valid JSON"),
             ("a.csv", "id,name\n0,a,b\n1,c", "in quotes"),
-            ("a.csv", "0,a\n2,b", "output 1 has no name"),
             ("a.csv", "a,b\nc,d", "several columns"),
         ] {
             let why = parse(text, file).unwrap_err().to_string();

@@ -20,6 +20,9 @@ pub struct Row {
     /// Whether it has an error that need not be the file's fault, so that the next run tries again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_passing: bool,
+    /// For an image of 16 bits, its brightest level and the level that became white.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub levels: Option<(u16, u16)>,
     pub(super) cells: Box<RawValue>,
 }
 

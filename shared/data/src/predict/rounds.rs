@@ -2,8 +2,9 @@
 
 use super::cells::Row;
 use super::columns::{self, Group};
+use super::corrections::{Correction, VERSION};
 use super::files::Files;
-use super::{Nets, Table};
+use super::{Images, Nets, Table};
 use crate::observer::{Observer, Progress, Step};
 use crate::pass::listing::Item;
 use crate::pass::{self, Pass, State};
@@ -12,7 +13,7 @@ use anyhow::{Context, ensure};
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::predict::{Findings, Round, Stage};
+use imgcalc_shared::predict::{Findings, Round, Stage, draw};
 use imgcalc_shared::task::{ConvertStep, Failure, FailureClass};
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,9 @@ pub(super) struct List<I> {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Note {
+    /// See [`VERSION`]; `None` stands for 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) version: Option<u32>,
     pub(super) rows: Vec<Row>,
     pub(super) findings: Findings,
 }
@@ -51,6 +55,15 @@ pub(super) struct Request {
     pub(super) root: String,
     pub(super) is_file: bool,
     pub(super) witnesses: Vec<Item>,
+}
+
+/// What the notes of a round hold beside their rows.
+#[derive(Default)]
+struct Gathered {
+    findings: Findings,
+    units: usize,
+    /// Whether any row was of an earlier version, and lacked a correction.
+    has_outdated_rows: bool,
 }
 
 impl Table {
@@ -69,6 +82,11 @@ impl Table {
         values: Option<Format>,
         spent: f64,
     ) -> anyhow::Result<()> {
+        self.settings.save(self.base())?;
+        self.has_begun = true;
+        if self.own_white().is_some() && self.columns.take().is_some() {
+            self.warnings.push("the files were read, and not the columns, because those lack the table's white for 16-bit images".into());
+        }
         let mut open: Vec<&Item> = self
             .drawn(count as usize, seed)
             .into_iter()
@@ -127,29 +145,22 @@ impl Table {
         Ok(())
     }
 
-    /// The places of the open files with the lowest hashes, in order.
+    /// The places of a random sample of the open files, in order.
     fn drawn(&self, count: usize, seed: u64) -> Vec<usize> {
         let mut open: Vec<usize> = self.rows.open().collect();
-        if count < open.len() {
-            let hash = |at: usize| {
-                checksum(
-                    [checksum(self.images.items[at].name.as_bytes()), seed]
-                        .map(u64::to_le_bytes)
-                        .as_flattened(),
-                )
-            };
-            let mut ranked: Vec<(u64, usize)> = open.par_iter().map(|&at| (hash(at), at)).collect();
-            ranked.select_nth_unstable(count);
-            open = ranked[..count].iter().map(|&(_, at)| at).collect();
-            open.sort_unstable();
-        }
+        draw(&mut open, count, seed).sort_unstable();
+        open.truncate(count);
         open
     }
 
     /// Ends the round, and takes its rows. Only trainings may be missing, because a sample with gaps would not be random.
     pub fn finish(&mut self, observer: &dyn Observer) -> anyhow::Result<()> {
         let mut plan = self.plan.take().context("no round has begun")?;
-        let (findings, units) = self.gather(&plan.round, true, observer)?;
+        let Gathered {
+            findings,
+            units,
+            has_outdated_rows,
+        } = self.gather(&plan.round, true, observer)?;
         let all = plan.units.len();
         ensure!(
             units == all || matches!(plan.round.stage, Stage::Learn(_)),
@@ -157,27 +168,48 @@ impl Table {
             all.saturating_sub(units)
         );
         plan.round.findings.add(findings);
-        self.end(plan)
+        self.end(plan)?;
+        // Otherwise, the same workers could get the same files for ever.
+        ensure!(
+            !(has_outdated_rows && self.has_begun),
+            "some workers run an earlier version, whose answers to some of these images are wrong; upgrade them, and the same command continues"
+        );
+        Ok(())
+    }
+
+    /// The correction that has replaced the model since the current round began.
+    fn replaced_by(&self) -> Option<Correction> {
+        let replacement = self.settings.replacement?;
+        (self.state.round < replacement.first_round).then_some(replacement.correction)
     }
 
     fn end(&mut self, plan: Plan) -> anyhow::Result<()> {
         let key = self.state.key(".done");
         pass::store_bytes(&self.state.out, &key, pass::pack(&plan.round)?)?;
-        self.ended.push(pass::read(&self.state.out, &key)?);
+        if self.replaced_by().is_none() {
+            self.ended.push(pass::read(&self.state.out, &key)?);
+        }
         self.state.out.delete(&plan.lists)?;
         self.state.round += 1;
         Ok(())
     }
 
-    /// Takes the rows of all rounds that have ended. One that an earlier run has left goes on, unless it had other limits.
+    /// Takes the rows of all rounds that have ended. One that an earlier run has left goes on, unless it had other limits
+    /// or another model.
     pub(super) fn catch_up(&mut self, observer: &dyn Observer) -> anyhow::Result<()> {
         while let Some(round) = pass::load::<Round>(&self.state.out, &self.state.key(".done"))? {
             self.gather(&round, false, observer)?;
-            self.ended.push(round);
+            if self.replaced_by().is_none() {
+                self.ended.push(round);
+            }
             self.state.round += 1;
         }
         self.plan = pass::load(&self.state.out, &self.state.key(".plan"))?;
-        if let Some(mut plan) = self.plan.take_if(|plan| plan.round.limits != self.limits) {
+        let is_replaced = self.replaced_by().is_some();
+        if let Some(mut plan) = self
+            .plan
+            .take_if(|plan| is_replaced || plan.round.limits != self.limits)
+        {
             self.gather(&plan.round, false, observer)?;
             // It has gaps, so only the model's rows may count.
             plan.round.limits = Some(Digest::of(b""));
@@ -187,14 +219,8 @@ impl Table {
         Ok(())
     }
 
-    /// Takes the rows of the current round's notes. Returns their findings and their number. Files that could not be read are tried
-    /// again, unless the round `is_fresh`.
-    fn gather(
-        &mut self,
-        round: &Round,
-        is_fresh: bool,
-        observer: &dyn Observer,
-    ) -> anyhow::Result<(Findings, usize)> {
+    /// Takes the rows of the current round's notes. Files that could not be read are tried again, unless the round `is_fresh`.
+    fn gather(&mut self, round: &Round, is_fresh: bool, observer: &dyn Observer) -> anyhow::Result<Gathered> {
         let noted: Vec<usize> = self.state.noted(ConvertStep::Predict)?.into_iter().collect();
         let (step, noted) = if noted.is_empty() && is_fresh {
             (
@@ -206,9 +232,9 @@ impl Table {
         };
         let images = &self.images;
         let threads = readers(self.state.out.folder().is_none() || images.root.store().is_some())?;
-        let files = Files::new(images.root.clone(), images.is_file, Vec::new(), 0);
+        let files = Files::new(images.root.clone(), images.is_file, Vec::new(), 1);
         let trusts_students = round.limits == self.limits;
-        let place_of = |row: &Row| {
+        let place_of = |images: &Images, row: &Row| {
             let at = images.position(&row.name)?;
             let item = &images.items[at];
             // A copy has another time. Opening a container for that would take as long as answering again.
@@ -225,31 +251,68 @@ impl Table {
             let counts = (is_fresh || !row.is_passing) && (trusts_students || !row.is_by_student);
             (counts && item.bytes == row.bytes && (item.changed == row.changed || is_copy())).then_some(at)
         };
-        let mut findings = Findings::default();
-        let mut units = 0;
+        let mut gathered = Gathered::default();
         let mut progress = Step::start(observer, "collecting answers", noted.len() as u64, 0);
         for some in noted.chunks(4 * threads.current_num_threads().min(8)) {
             let read = |&nth: &usize| {
                 let note = intact_note(&self.state, step, nth)?;
-                Ok(note.map(|note| (note.rows.par_iter().map(place_of).collect::<Vec<_>>(), note)))
+                Ok(note.map(|note| {
+                    let places: Vec<_> = note
+                        .rows
+                        .par_iter()
+                        .map(|row| place_of(&self.images, row))
+                        .collect();
+                    (nth, places, note)
+                }))
             };
-            for note in threads.install(|| some.par_iter().map(read).collect::<anyhow::Result<Vec<_>>>())? {
-                let Some((places, note)) = note else {
+            let notes = threads.install(|| some.par_iter().map(read).collect::<anyhow::Result<Vec<_>>>())?;
+            for note in notes {
+                let Some((nth, places, mut note)) = note else {
                     self.warnings
                         .push("some stored answers were damaged; their images are answered again".into());
                     continue;
                 };
+                let version = note.version.unwrap_or(0);
+                if version == 0 && self.replaced_by().is_none() {
+                    threads.install(|| self.add_levels(&files, nth, &mut note.rows, &places))?;
+                }
                 for (at, row) in places.into_iter().zip(&note.rows) {
                     self.has_lost_rows |= at.is_none() && trusts_students && !row.is_passing;
-                    at.map_or(Ok(()), |at| self.rows.set(at, row))?;
+                    let Some(at) = at else {
+                        if !self.images.has_row(&row.name) {
+                            self.gone.insert(row.name.clone());
+                        }
+                        continue;
+                    };
+                    match self.correction_for(row, version) {
+                        None => self.rows.set(at, row, self.ended.len(), is_fresh)?,
+                        // The white has risen within this run, so nobody has seen the row.
+                        Some(_) if self.has_begun && version >= VERSION => {}
+                        Some(correction) => {
+                            gathered.has_outdated_rows |= version < VERSION;
+                            self.rows.reject(at, correction);
+                        }
+                    }
                 }
-                findings.add(note.findings);
-                units += 1;
+                gathered.findings.add(note.findings);
+                gathered.units += 1;
             }
             progress.add(some.len() as u64);
         }
         self.warnings.dedup();
-        Ok((findings, units))
+        Ok(gathered)
+    }
+
+    /// Why a row of the current round does not count. Its image may raise the table's white.
+    fn correction_for(&mut self, row: &Row, version: u32) -> Option<Correction> {
+        if let Some((brightest, white)) = row.levels {
+            self.admit_level(brightest);
+            if self.white().map(u16::from) != Some(white) {
+                return Some(Correction::White);
+            }
+        }
+        self.replaced_by()
+            .or_else(|| Correction::of(row, version, &self.package, self.place.is_coco()))
     }
 }
 

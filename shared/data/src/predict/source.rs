@@ -26,7 +26,7 @@ const TAR_BLOCK: u64 = 512;
 pub struct Images {
     /// An absolute path, or a URL.
     pub source: String,
-    /// Differs once any file has been added, changed or deleted.
+    /// Differs once any file has been added, changed or deleted. A table adds its white.
     pub digest: Digest,
     /// The number of files that are no images, and the name of one.
     pub passed_over: (usize, Option<String>),
@@ -131,6 +131,15 @@ impl Images {
         self.items
             .binary_search_by(|item| item.name.as_str().cmp(name))
             .ok()
+    }
+
+    /// Whether a file of this name gets a row, with an answer or an error.
+    pub(super) fn has_row(&self, name: &str) -> bool {
+        self.position(name).is_some()
+            || self
+                .unusable
+                .binary_search_by(|file| file.name.as_str().cmp(name))
+                .is_ok()
     }
 
     fn take(&mut self, mut scan: Scan, item: impl Fn(&Entry) -> Item) {

@@ -1,3 +1,6 @@
+mod coco;
+mod corrections;
+
 use super::*;
 use crate::convert::tests::tar_of;
 use crate::pass::Pass;
@@ -23,6 +26,67 @@ fn package() -> Package {
     .unwrap()
 }
 
+/// A YOLO with the classes `cat` and `dog`.
+fn detector() -> Package {
+    let model = json!({
+        "digest": Digest::of(b""), "kind": "yolo-nms", "outputs": [], "size": {"height": 64, "width": 64}, "channels": 3,
+        "resize": "letterbox:opencv", "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5,
+    });
+    Package {
+        model: serde_json::from_value(model).unwrap(),
+        classes: vec!["cat".into(), "dog".into()],
+        ..package()
+    }
+}
+
+fn method(package: Package, identity: &[u8]) -> Method {
+    Method {
+        nets: Nets::Model(package.clone().into()),
+        identity: Digest::of(identity),
+        uncorrected: None,
+        package,
+        limits: None,
+        white: None,
+    }
+}
+
+/// Does the units of a round. A file holds its own cells as JSON, or is an image whose class is its first pixel.
+fn echo(table: &Table) {
+    let work = Work::open(table.base(), &table.hand_out().unwrap(), 1)
+        .unwrap()
+        .unwrap();
+    let fit = imgcalc_shared::fit::Fit::Stretch.with_white(work.white());
+    let mut unit = Unit::default();
+    for nth in work.units(Portion::WHOLE).unwrap() {
+        work.begin(nth, &mut unit).unwrap();
+        let loaded = work.next(&mut unit, 1, 1).unwrap().remove(0);
+        let file = loaded.file.clone().unwrap().unwrap();
+        let decoded = crate::image_file::decode_fitted(&file, None, fit, None).ok();
+        let cells = match &decoded {
+            Some(decoded) => serde_json::from_value(json!({ "class": decoded.picture.samples[0] })),
+            None => serde_json::from_slice(&file),
+        };
+        let mut row = loaded.row(answer_cells(cells.unwrap(), "model"));
+        row.levels = decoded
+            .and_then(|decoded| decoded.levels(fit))
+            .map(|levels| (levels.brightest, levels.white));
+        work.note(nth, vec![row], Findings::default()).unwrap();
+    }
+}
+
+/// Runs rounds with [`echo`]. Only a rising white takes more than two.
+fn complete(table: &mut Table) {
+    for _ in 0..4 {
+        if table.open_files() > 0 {
+            if table.step().is_none() {
+                begin(table);
+            }
+            echo(table);
+            table.finish(&()).unwrap();
+        }
+    }
+}
+
 impl Bench {
     fn new(files: &[(&str, &str)]) -> Bench {
         let bench = Bench {
@@ -44,10 +108,19 @@ impl Bench {
     }
 
     fn open_as(&self, out: &str, identity: &[u8]) -> anyhow::Result<Table> {
+        self.open_with(
+            out,
+            Method {
+                limits: self.limits,
+                ..method(package(), identity)
+            },
+        )
+    }
+
+    fn open_with(&self, out: &str, method: Method) -> anyhow::Result<Table> {
         let place = Place::of(self.path(out).to_str().unwrap())?;
         let images = Images::list(self.path("source").to_str().unwrap(), &place, &())?;
-        let nets = (Nets::Model(package().into()), Digest::of(identity));
-        Table::open(place.clone(), place.open()?, images, nets, self.limits, &())
+        Table::open(place.clone(), place.open()?, images, method, &())
     }
 
     /// Returns the number of files that were answered, and the table.
@@ -61,7 +134,7 @@ impl Bench {
             answered += work(&table, Portion::WHOLE)?;
             table.finish(&())?;
         }
-        table.write(&package(), &())?;
+        table.write(None, &())?;
         Ok((answered, fs::read_to_string(self.path(out)).unwrap_or_default()))
     }
 }
@@ -131,6 +204,33 @@ fn later_runs_answer_only_new_and_changed_files_and_drop_deleted_ones() {
     assert_eq!(bench.run("t.csv").unwrap(), (0, expected.clone()));
     fs::write(bench.path(".t.csv.imgcalc/round.0/predict/0"), "damaged").unwrap();
     assert_eq!(bench.run("t.csv").unwrap(), (1, expected));
+}
+
+#[test]
+fn dropped_rows_are_counted_each_time_that_their_files_go() {
+    let bench = Bench::new(&[
+        ("a.jpg", "a"),
+        ("b.jpg", "b"),
+        ("disk/c.jpg", "c"),
+        ("disk/d.jpg", "d"),
+    ]);
+    bench.run("t.csv").unwrap();
+    bench.put("b.jpg", b"");
+    let counts = || {
+        bench
+            .open_as("t.csv", b"model")
+            .unwrap()
+            .write(None, &())
+            .unwrap()
+    };
+    for _ in 0..2 {
+        fs::rename(bench.path("source/disk"), bench.path("away")).unwrap();
+        let first = counts();
+        assert_eq!((first.dropped, &*first.first_dropped[0]), (2, "disk/c.jpg"));
+        assert_eq!(counts().dropped, 0);
+        fs::rename(bench.path("away"), bench.path("source/disk")).unwrap();
+        assert_eq!(counts().rows, 4);
+    }
 }
 
 #[test]

@@ -3,8 +3,10 @@
 use super::Nets;
 use super::cells::Row;
 use super::columns::Reader;
+use super::corrections::VERSION;
 use super::files::Files;
 use super::rounds::{List, Note, Plan, Request};
+use super::settings::Settings;
 use crate::Base;
 use crate::pass::listing::{Item, Root};
 use crate::pass::{self, State};
@@ -16,11 +18,14 @@ use imgcalc_shared::predict::{Findings, Stage};
 use imgcalc_shared::task::Portion;
 use rayon::prelude::*;
 use serde_json::value::RawValue;
+use std::num::NonZeroU16;
 
 pub struct Work {
     state: State,
     plan: Plan,
     nets: Nets,
+    /// `None` if the command is of version 0.4.
+    settings: Option<Settings>,
     files: Files,
     /// Only a store needs them.
     readers: Option<rayon::ThreadPool>,
@@ -65,6 +70,7 @@ impl Work {
             plan: pass::read(base, &state.key(".plan"))?,
             state,
             nets: request.nets,
+            settings: Settings::load(base)?,
             readers: root.store().map(|_| readers(true)).transpose()?,
             files: Files::new(root, request.is_file, request.witnesses, lanes),
         };
@@ -86,6 +92,18 @@ impl Work {
 
     pub fn nets(&self) -> &Nets {
         &self.nets
+    }
+
+    /// The level of 16-bit images that becomes white. Without one, each image decides for itself.
+    pub fn white(&self) -> Option<NonZeroU16> {
+        self.settings.as_ref()?.white
+    }
+
+    /// Whether rows need the cell [`FULL_MASKS`](super::FULL_MASKS).
+    pub fn has_full_masks(&self) -> bool {
+        self.settings
+            .as_ref()
+            .is_some_and(|settings| settings.has_full_masks)
     }
 
     /// Those that are not done. Neighbours share their containers, so a portion is one run of them.
@@ -163,9 +181,22 @@ impl Work {
         }
     }
 
-    pub fn note(&self, nth: usize, rows: Vec<Row>, findings: Findings) -> anyhow::Result<()> {
+    pub fn note(&self, nth: usize, mut rows: Vec<Row>, findings: Findings) -> anyhow::Result<()> {
+        let version = self.settings.is_some().then_some(VERSION);
+        if version.is_none() {
+            // The command could not read them.
+            rows.iter_mut().for_each(|row| row.levels = None);
+        }
         let key = self.state.note_key(self.stage().step(), nth);
-        pass::store_bytes(self.base(), &key, pass::pack(&Note { rows, findings })?)
+        pass::store_bytes(
+            self.base(),
+            &key,
+            pass::pack(&Note {
+                version,
+                rows,
+                findings,
+            })?,
+        )
     }
 }
 
@@ -189,6 +220,7 @@ impl Loaded {
             checksum: self.file.iter().flatten().next().map(|file| checksum(file)),
             is_by_student: false,
             is_passing: matches!(self.file, Some(Err(_))),
+            levels: None,
             cells,
         }
     }

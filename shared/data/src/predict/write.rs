@@ -2,24 +2,27 @@
 
 use super::Table;
 use super::cells::{Column, columns};
+use super::coco::CocoIds;
+use super::doubts::Doubts;
 use super::parquet::ParquetWriter;
 use super::place::{Kind, Place};
 use crate::observer::{Observer, Step};
-use crate::sources::names::{last, without_extension};
+use crate::pass;
 use anyhow::ensure;
 use imgcalc_shared::dataset::Skipped;
-use imgcalc_shared::package::Package;
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 
 /// The rows in each Parquet file of a folder.
 const PART_ROWS: usize = 1_000_000;
-/// The number of errors that [`Counts`] names.
+/// The number of errors, and of dropped rows, that [`Counts`] names.
 const NAMED_MAX: usize = 20;
+/// The key of the names of the files that the last written table had dropped.
+const DROPPED: &str = "dropped";
 /// Excel reads a CSV file as UTF-8 only if it starts with this.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -38,6 +41,9 @@ pub struct Counts {
     pub steps: BTreeMap<String, u64>,
     pub errors: u64,
     pub first_errors: Vec<Skipped>,
+    /// The rows that have gone since the table was last written, because their files have left the source.
+    pub dropped: u64,
+    pub first_dropped: Vec<String>,
 }
 
 impl Counts {
@@ -80,19 +86,26 @@ impl Counts {
 }
 
 impl Table {
-    /// `package` describes what has answered. Every file must have its row.
-    pub fn write(&mut self, package: &Package, observer: &dyn Observer) -> anyhow::Result<Counts> {
+    /// Every file must have its row. `ids` are for COCO results.
+    pub fn write(&mut self, ids: Option<&CocoIds>, observer: &dyn Observer) -> anyhow::Result<Counts> {
         ensure!(
             self.open_files() == 0,
             "some files have no row; the same command continues"
         );
         self.rows.flush()?;
+        self.settings.save(self.base())?;
+        let package = &self.package;
         let columns = columns(package);
         let mut counts = Counts::default();
+        let mut doubts = Doubts::default();
+        let mut warnings = Vec::new();
         let all = self.images.count();
         let mut progress = Step::start(observer, "writing the table", all as u64, 0);
         let mut rows = self.sorted().inspect(|row| {
-            row.iter().for_each(|cells| counts.add(cells));
+            if let Ok(cells) = row {
+                counts.add(cells);
+                doubts.add(cells);
+            }
             if counts.rows.is_multiple_of(4096) {
                 progress.reach(counts.rows, all as u64);
             }
@@ -134,26 +147,43 @@ impl Table {
                 publish(place.beside_coco(), &mut |file| {
                     csv(file, &columns, is_ascii, &mut rows)
                 })?;
-                publish(place.name.clone(), &mut |file| self.coco(file))?;
+                publish(place.name.clone(), &mut |file| {
+                    warnings = self.write_coco(file, ids)?;
+                    Ok(())
+                })?;
             }
         }
         drop(rows);
         place.keep_only(self.base(), &names)?;
-        let has_any_number = || self.images.items.iter().any(|item| number(&item.name).is_some());
-        if let Some(name) = place
-            .is_coco()
-            .then(|| self.without_number())
-            .flatten()
-            .filter(|_| has_any_number())
+        warnings.extend(doubts.warnings(package));
+        if let Some(white) = self.white()
+            && let clipped @ 1.. = self.rows.brighter_than(white.get())
         {
-            let warning =
-                format!("image_id is each file's name, because {name} is not named with a number of its own");
-            self.warnings.push(warning);
+            warnings.push(format!(
+                "16-bit images with levels above the white of {white}, which all become white: {clipped}"
+            ));
         }
+        self.warnings.extend(warnings);
+        self.count_dropped(&mut counts)?;
         Ok(counts)
     }
 
-    fn sorted(&self) -> impl Iterator<Item = anyhow::Result<Cells>> {
+    fn count_dropped(&self, counts: &mut Counts) -> anyhow::Result<()> {
+        // If it is damaged, the rows are reported once more.
+        let reported: BTreeSet<String> = pass::load(self.base(), DROPPED)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        let dropped = self.gone.difference(&reported);
+        counts.dropped = dropped.clone().count() as u64;
+        counts.first_dropped = dropped.take(NAMED_MAX).cloned().collect();
+        if reported != self.gone {
+            self.base().put(DROPPED, pass::pack(&self.gone)?)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn sorted(&self) -> impl Iterator<Item = anyhow::Result<Cells>> {
         let mut items = self.images.items.iter().enumerate().peekable();
         let mut unusable = self.images.unusable.iter().peekable();
         std::iter::from_fn(move || {
@@ -175,50 +205,6 @@ impl Table {
             }))
         })
     }
-
-    /// The first file that is not named with a number of its own.
-    fn without_number(&self) -> Option<&str> {
-        let mut seen = HashSet::new();
-        let mut names = self.images.items.iter().map(|item| &*item.name);
-        names.find(|name| number(name).is_none_or(|id| !seen.insert(id)))
-    }
-
-    /// An image's id is the number that its file is named with, if each has its own, and otherwise its name.
-    fn coco(&self, file: &File) -> anyhow::Result<()> {
-        let has_numbers = self.without_number().is_none();
-        let mut out = BufWriter::new(file);
-        let mut separator = "";
-        write!(out, "[")?;
-        for cells in self.sorted() {
-            let cells = Value::Object(cells?);
-            let name = cells["file"].as_str().unwrap_or_default();
-            let id = number(name)
-                .filter(|_| has_numbers)
-                .map_or(name.into(), Value::from);
-            let [width, height] = ["width", "height"].map(|side| cells[side].as_f64().unwrap_or(0.0));
-            for object in cells["objects"].as_array().into_iter().flatten() {
-                let [left, top, right, bottom] =
-                    ["left", "top", "right", "bottom"].map(|edge| object[edge].as_f64().unwrap_or(0.0));
-                let edges = [
-                    left * width,
-                    top * height,
-                    (right - left) * width,
-                    (bottom - top) * height,
-                ];
-                let result = json!({
-                    "image_id": id, "file_name": name, "category_id": object["class_id"],
-                    "bbox": edges.map(|pixels| (100.0 * pixels).round() / 100.0), "score": object["confidence"],
-                });
-                write!(out, "{}\n{result}", std::mem::replace(&mut separator, ","))?;
-            }
-        }
-        writeln!(out, "\n]")?;
-        Ok(out.flush()?)
-    }
-}
-
-fn number(name: &str) -> Option<u64> {
-    without_extension(last(name)).parse().ok()
 }
 
 fn lines(

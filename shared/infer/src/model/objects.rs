@@ -1,5 +1,6 @@
 //! The objects in a detector's outputs, as each family's own library reads them.
 
+use super::box_unit::{SHARE_MAX, check_box_unit};
 use super::outputs::{Array, sigmoid, softmax};
 use super::parts::{Part, turned_overlap};
 use crate::OutputError;
@@ -8,10 +9,8 @@ use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Kind, Model, Parts};
 
-/// Maximum number of objects in an image, as in YOLO.
-const OBJECTS_MAX: usize = 300;
-/// A position that is given as a share of the picture never gets this large.
-const SHARE_MAX: f32 = 4.0;
+/// Objects below the threshold are listed only until an image has this many, as in YOLO. All others are always listed.
+const LISTED_MAX: usize = 300;
 
 /// An object before non-maximum suppression, with the values of its part.
 struct Candidate {
@@ -49,6 +48,9 @@ pub(super) fn read(
     // Clipping can leave a single box without an area.
     if all.len() >= 3 && are_most(|edges| edges.area() == 0.0) {
         return Err(OutputError::NoArea);
+    }
+    if !all.is_empty() {
+        check_box_unit(model.kind, &arrays[0].shape, outputs, size)?;
     }
     let mut objects = Vec::new();
     let mut parts = Vec::new();
@@ -211,8 +213,13 @@ fn suppressed(mut all: Vec<Candidate>, model: &Model, size: Size) -> impl Iterat
     let turned = |one: &Candidate| turned(&one.object, one.rest[0], size);
     let mut kept: Vec<usize> = Vec::new();
     for (at, one) in all.iter().enumerate() {
+        if kept.len() >= LISTED_MAX && f64::from(one.object.score) < model.threshold {
+            break;
+        }
         let is_rival = |other: &&Candidate| other.object.class == one.object.class;
-        let is_suppressed = if model.rules.parts == Some(Parts::Angle) {
+        let is_suppressed = if overlap_max.is_infinite() {
+            false
+        } else if model.rules.parts == Some(Parts::Angle) {
             // Among turned boxes, Ultralytics lets a suppressed one suppress others.
             let mut rivals = all[..at].iter().filter(is_rival);
             rivals.any(|other| turned_overlap(turned(one), turned(other)) > overlap_max)
@@ -221,9 +228,6 @@ fn suppressed(mut all: Vec<Candidate>, model: &Model, size: Size) -> impl Iterat
             rivals.any(|other| other.object.edges.overlap(one.object.edges) > overlap_max)
         };
         kept.extend((!is_suppressed).then_some(at));
-        if kept.len() == OBJECTS_MAX {
-            break;
-        }
     }
     let all = all.into_iter().enumerate();
     all.filter_map(move |(at, one)| kept.binary_search(&at).is_ok().then_some(one))

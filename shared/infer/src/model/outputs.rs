@@ -85,6 +85,17 @@ impl fmt::Display for Array {
     }
 }
 
+/// Refuses an output with NaN or an infinite value.
+pub(crate) fn check_finite(name: &str, values: &[f32]) -> Result<(), Error> {
+    if values.iter().all(|value| value.is_finite()) {
+        Ok(())
+    } else if values.iter().any(|value| value.is_nan()) {
+        Err(Error::NotANumber(name.into()))
+    } else {
+        Err(Error::Infinite(name.into()))
+    }
+}
+
 /// The predictions for a batch of pictures of this size.
 pub(super) fn read(
     model: &Model,

@@ -148,6 +148,18 @@ impl Part {
         }
     }
 
+    /// A mask's size and its pixels, row by row. It covers the model's whole input.
+    pub fn bitmap(&self) -> Option<(Size, Vec<bool>)> {
+        let Shape::Mask(runs) = &self.shape else {
+            return None;
+        };
+        let mut pixels = vec![false; self.size.height as usize * self.size.width as usize];
+        for run in runs {
+            pixels.get_mut(run.clone())?.fill(true);
+        }
+        Some((self.size, pixels))
+    }
+
     /// Whether it is a mask without a pixel.
     pub(super) fn is_empty(&self) -> bool {
         self.shape == Shape::Mask(Vec::new())

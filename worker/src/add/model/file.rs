@@ -32,6 +32,9 @@ pub(super) struct Stated {
     pub(super) is_rtdetr: bool,
     /// Why its architecture cannot be judged.
     refused: Option<String>,
+    /// Whether capitals or punctuation had to be taken out of its prompts.
+    #[serde(default)]
+    pub(super) has_rewritten_prompts: bool,
 }
 
 impl Stated {
@@ -97,17 +100,42 @@ pub(super) fn load(base: &Base, source: &Source) -> anyhow::Result<(Bytes, Diges
     if !prompts.is_empty() {
         origin = Digest::of_value(&(origin, prompts));
     }
+    // Version 0.4 gave the tokenizer every prompt as it was typed, so its conversions of such prompts may be wrong.
+    let earlier_origin = origin;
+    if !prompts.iter().flatten().all(|prompt| is_plain(prompt)) {
+        origin = Digest::of_value(&(origin, "prepared prompts"));
+    }
     if let Ok(facts) = nets::model_by_name(base, &source.name)
-        && facts.origin == origin
+        && [origin, earlier_origin].contains(&facts.origin)
         && let Ok(bytes) = nets::load_model(base, &facts.model.digest)
     {
-        return Ok((bytes, origin));
+        if facts.origin == origin {
+            return Ok((bytes, origin));
+        }
+        match python::rewrites_prompts(place, prompts) {
+            Ok(true) => {}
+            Ok(false) => return Ok((bytes, origin)),
+            Err(why) => {
+                note!(
+                    "warning: if this is a SigLIP 2 model, an earlier version has prepared its prompts wrongly. That cannot be checked: {why:#}"
+                );
+                return Ok((bytes, earlier_origin));
+            }
+        }
     }
     note!(
         "loading {} and converting it to ONNX, once",
         printable_path(place)
     );
     Ok((python::as_onnx(place, prompts)?.into(), origin))
+}
+
+/// Whether it has only words in lower case, with single spaces between them.
+fn is_plain(prompt: &str) -> bool {
+    prompt == prompt.to_lowercase()
+        && prompt
+            .split(' ')
+            .all(|word| !word.is_empty() && word.chars().all(char::is_alphanumeric))
 }
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
@@ -175,6 +203,9 @@ pub(super) fn stated(session: &ModelSession, size: Option<Size>) -> anyhow::Resu
         .filter(|names| !names.is_empty());
     let settings = Settings {
         names,
+        names_by_id: session
+            .metadata("names")
+            .and_then(|text| class_names::parse(&text, "").ok()?.by_id),
         ..Settings::default()
     };
     // Ultralytics writes these two, and always prepares images in the same way.
@@ -253,8 +284,9 @@ pub(super) fn stated(session: &ModelSession, size: Option<Size>) -> anyhow::Resu
 
 /// The names in JSON, or in a list or a dictionary as Python prints it, such as `{0: 'cat', 1: "lady's slipper"}`.
 fn names_in(text: &str) -> Vec<String> {
-    if let Ok(value) = serde_json::from_str(text)
-        && let Ok(names) = class_names::of_json(&value)
+    if serde_json::from_str::<serde_json::Value>(text)
+        .is_ok_and(|value| value.is_array() || value.is_object())
+        && let Some(names) = class_names::parse(text, "").ok().and_then(|names| names.in_order)
     {
         return names;
     }

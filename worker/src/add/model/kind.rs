@@ -1,10 +1,10 @@
 //! Tells from a model's outputs what they mean.
 
 use super::rules::{Evidence, are_shares};
-use super::scale;
+use super::{detector, scale};
 use anyhow::{bail, ensure};
 use imgcalc_infer::model::{Array, Element};
-use imgcalc_shared::model::{Kind, Parts, Settings};
+use imgcalc_shared::model::{Kind, Settings};
 
 /// Common lengths of embeddings. An output of such a length may as well be a classifier's, so its name or the user has to decide.
 const EMBEDDING_LENGTHS: [usize; 11] = [64, 128, 192, 256, 384, 512, 768, 1024, 1280, 1536, 2048];
@@ -72,6 +72,9 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> 
     let kind = named
         .map(|kind| (kind, false))
         .or_else(|| recognised(&chosen, settings, evidence));
+    if !evidence.is_rtdetr && kind.is_none_or(|(kind, _)| kind.detects()) {
+        detector::check_layout(&chosen, evidence.size)?;
+    }
     if let Some((kind, is_guess)) = kind
         && let Some(outputs) = outputs(kind, &chosen, evidence)
     {
@@ -217,9 +220,13 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
         return Some((Kind::Torchvision, false));
     }
     if let Some(found) = outputs(Kind::Detr) {
+        // The last ids may be unused, so names with ids cannot show that there is a spare logit.
+        let classes =
+            classes.filter(|classes| settings.names_by_id.is_none() && classes + 1 >= found[0].shape[2]);
+        let is_last_named = settings.names_by_id.as_ref().map(Vec::len) == Some(found[0].shape[2]);
         // Independent logits are mostly far below zero, while "no object" is above it. RF-DETR calls its boxes `dets`.
         let is_sigmoid = classes.map_or_else(
-            || found[1].name == "dets" || found[0].values.iter().all(|logit| *logit < 0.0),
+            || is_last_named || found[1].name == "dets" || found[0].values.iter().all(|logit| *logit < 0.0),
             |classes| classes == found[0].shape[2] || found[1].name == "dets",
         );
         return Some((
@@ -266,11 +273,7 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
     }
     let found = outputs(Kind::Yolo).filter(|found| found.len() == arrays.len())?;
     let array = found[0];
-    let more = match settings.parts {
-        Some(Parts::Points(count, each)) => usize::from(count) * usize::from(each),
-        Some(Parts::Angle) => 1,
-        Some(Parts::Masks) | None => found.get(1).map_or(0, |prototypes| prototypes.shape[1]),
-    };
+    let more = detector::part_values(settings.parts, &found);
     let rows = || array.values.chunks_exact(array.shape[2].max(6));
     let has_classes = array.shape[2] == 6 + more && rows().all(|row| row[5].fract() == 0.0);
     let are_shares = rows().all(|row| row[..4].iter().all(|value| (0.0..=1.0).contains(value)));
@@ -286,10 +289,7 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
             !evidence.is_rtdetr,
         ));
     }
-    let cells = [8, 16, 32]
-        .iter()
-        .map(|&stride| size.height.div_ceil(stride) * size.width.div_ceil(stride))
-        .sum::<u32>() as usize;
+    let cells = detector::grid_cells(size);
     match array.shape[1..] {
         [rows @ (5..), anchors]
             if anchors == cells || classes.is_some_and(|classes| rows == 4 + classes + more) =>

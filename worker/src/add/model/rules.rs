@@ -2,8 +2,8 @@
 
 use super::kind::is_named;
 use super::scale;
-use anyhow::{Context, ensure};
-use imgcalc_infer::model::Array;
+use anyhow::{Context, bail, ensure};
+use imgcalc_infer::model::{Array, check_box_unit};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Blank, Kind, Parts, Rules, Scores, Settings};
 
@@ -233,6 +233,15 @@ pub(super) fn of(
                 5 * negative <= widths.len(),
                 "many boxes in its output {array} have a negative width; export it with decoded boxes"
             );
+            let values: Vec<&[f32]> = arrays.iter().map(|array| &array.values[..]).collect();
+            if let Err(cause) = check_box_unit(kind, shape, &values, evidence.size) {
+                let outputs: Vec<String> = arrays.iter().map(ToString::to_string).collect();
+                bail!(
+                    "the outputs {} are not those of the kind {}: {cause}",
+                    outputs.join(", "),
+                    kind.name()
+                );
+            }
             rules.loss = settings.loss.unwrap_or_default();
             let shown = match arrays[arrays.len() - 1].shape[..] {
                 [_, _, _, _] => Some(Parts::Masks),

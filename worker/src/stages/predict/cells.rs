@@ -1,7 +1,8 @@
 //! The cells of a table's row, for each kind of prediction.
 
+use imgcalc_data::predict::stretched_mask;
 use imgcalc_infer::Prediction;
-use imgcalc_infer::prediction::{ClassMap, class_name};
+use imgcalc_infer::prediction::{ClassMap, class_name, input_extent};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Answer;
 use imgcalc_shared::package::Package;
@@ -66,6 +67,19 @@ pub(super) fn of(prediction: &Prediction, package: &Package, size: Option<Size>)
     } else {
         Map::new()
     }
+}
+
+/// The mask of each object in an image of this size, as COCO writes it. `None` unless the model gives masks.
+pub(super) fn full_masks(prediction: &Prediction, package: &Package, size: Size) -> Option<Value> {
+    prediction.part(0)?;
+    let extent = input_extent(package, size)?;
+    let mask = |object: usize| {
+        let (grid, pixels) = prediction.part(object)?.bitmap()?;
+        Some(stretched_mask(size, extent, grid, |row, column| {
+            pixels[row * grid.width as usize + column]
+        }))
+    };
+    (0..prediction.objects().len()).map(mask).collect()
 }
 
 /// For each class, its share of the map, and the start and length of each of its runs of pixels, which are numbered row by row.

@@ -5,7 +5,7 @@ use super::students::{Lessons, Student};
 use crate::stages::clocks::{cpu_time, wall_time};
 use anyhow::Context;
 use bytes::Bytes;
-use imgcalc_data::predict::{Loaded, Nets, Row, Work, answer_cells, error_cells};
+use imgcalc_data::predict::{FULL_MASKS, Loaded, Nets, Row, Work, answer_cells, error_cells};
 use imgcalc_infer::cascade::{Cascade, Progress};
 use imgcalc_infer::net::Net;
 use imgcalc_infer::planes::Prepared;
@@ -53,6 +53,8 @@ pub(super) struct Open {
     pub(super) loaded: Loaded,
     /// `None` if its file cannot be read.
     pub(super) image: Option<Image>,
+    /// See [`Work::has_full_masks`].
+    has_full_masks: bool,
 }
 
 impl Pace {
@@ -118,25 +120,29 @@ impl Pace {
 }
 
 impl Open {
-    fn new(mut loaded: Loaded, package: &Arc<Package>, findings: &mut Findings) -> Open {
+    fn new(work: &Work, mut loaded: Loaded, package: &Arc<Package>, findings: &mut Findings) -> Open {
         findings.from_columns += u64::from(loaded.values.is_some());
         let image = loaded
             .values
             .take()
             .map(|values| Image::new(Input::Values(values), package));
-        let mut open = Open { loaded, image };
-        open.take_file(package, findings);
+        let mut open = Open {
+            loaded,
+            image,
+            has_full_masks: work.has_full_masks(),
+        };
+        open.take_file(work, package, findings);
         open
     }
 
     /// Once it has been read, the file takes the place of the values.
-    fn take_file(&mut self, package: &Arc<Package>, findings: &mut Findings) {
+    fn take_file(&mut self, work: &Work, package: &Arc<Package>, findings: &mut Findings) {
         if let Some(read) = &self.loaded.file {
             findings.bytes_read += read.as_ref().map_or(0, |file| file.len() as u64);
             self.image = read
                 .as_ref()
                 .ok()
-                .map(|file| Image::new(Input::File(file.clone()), package));
+                .map(|file| Image::new(Input::File(file.clone()), package).with_white(work.white()));
         }
     }
 
@@ -151,7 +157,7 @@ impl Open {
         work.fetch(images.iter_mut().map(|open| &mut open.loaded).collect())?;
         images
             .into_iter()
-            .for_each(|open| open.take_file(package, findings));
+            .for_each(|open| open.take_file(work, package, findings));
         Ok(())
     }
 }
@@ -204,7 +210,7 @@ impl Lane {
             .map_or(&self.package, |student| &student.pictures);
         let images: Vec<Open> = images
             .into_iter()
-            .map(|loaded| Open::new(loaded, package, &mut output.findings))
+            .map(|loaded| Open::new(work, loaded, package, &mut output.findings))
             .collect();
         match work.stage() {
             Stage::Package => self.through_steps(work, images, true, output),
@@ -259,17 +265,22 @@ impl Lane {
                 .ask(net, &due().map(|at| &images[at]).collect::<Vec<_>>(), spent)?;
             for (at, prediction) in due().zip(predictions) {
                 let Ok(progress) = &mut all[at] else { continue };
-                match prediction.and_then(|prediction| self.cascade.record(progress, step, prediction)) {
-                    Ok(Some(((), difference))) => {
-                        let [before, classes] = difference.classes;
-                        findings.classes.push(before);
-                        findings.guesses.push(Guess {
-                            confidence: 1.0,
-                            classes,
-                        });
-                    }
-                    Ok(None) => {}
-                    Err(why) => all[at] = Err(why),
+                let audited =
+                    match prediction.and_then(|prediction| self.cascade.record(progress, step, prediction)) {
+                        Ok(audited) => audited,
+                        Err(why) => {
+                            let audited = self.cascade.record_error(progress, &why);
+                            all[at] = Err(why);
+                            audited
+                        }
+                    };
+                if let Some(((), difference)) = audited {
+                    let [before, classes] = difference.classes;
+                    findings.classes.push(before);
+                    findings.guesses.push(Guess {
+                        confidence: 1.0,
+                        classes,
+                    });
                 }
             }
         }
@@ -298,7 +309,7 @@ impl Lane {
         answer: Result<(Step, Prediction), Error>,
         output: &mut Output,
     ) {
-        let row = match (&open.loaded.file, answer) {
+        let mut row = match (&open.loaded.file, answer) {
             (Some(Err(why)), _) => open.loaded.row(error_cells(why)),
             (_, Err(why)) => {
                 let mut row = open.loaded.row(error_cells(&why.to_string()));
@@ -309,15 +320,21 @@ impl Lane {
                 let size = open.image.as_ref().and_then(Image::size);
                 size.into_iter()
                     .for_each(|size| prediction.restore(&self.package, size));
-                let mut row = open.loaded.row(answer_cells(
-                    cells::of(&prediction, &self.package, size),
-                    &step.to_string(),
-                ));
+                let mut cells = cells::of(&prediction, &self.package, size);
+                if open.has_full_masks
+                    && let Some(masks) =
+                        size.and_then(|size| cells::full_masks(&prediction, &self.package, size))
+                {
+                    cells.insert(FULL_MASKS.into(), masks);
+                }
+                let mut row = open.loaded.row(answer_cells(cells, &step.to_string()));
                 row.is_by_student = step != Step::Last;
                 output.findings.answered += 1;
                 row
             }
         };
+        let levels = open.image.as_ref().and_then(Image::levels);
+        row.levels = levels.map(|levels| (levels.brightest, levels.white));
         output.rows.push(row);
     }
 }

@@ -1,5 +1,6 @@
 //! `imgcalc predict`: one row with a model's answer for each image of a source.
 
+mod identity;
 mod nets;
 mod rounds;
 mod site;
@@ -14,13 +15,14 @@ use imgcalc_client::target::Target;
 use imgcalc_client::units::{parse_share, parse_size};
 use imgcalc_data::Base;
 use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::{Images, Place, Table};
+use imgcalc_data::predict::{CocoIds, Images, Method, Place, Table};
 use imgcalc_program::{arguments, note, printable, printable_path};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::location::Location;
 use imgcalc_shared::model::Answer;
 use rounds::Rounds;
 use site::Site;
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
@@ -35,6 +37,13 @@ pub(crate) struct Args {
     /// The table: a .csv, .jsonl or .parquet file, a .json file for COCO results, or a folder for Parquet files; also in a store.
     #[arg(long, value_name = "PLACE")]
     out: String,
+    /// Your annotations in COCO format. COCO results take their ids from there, by the names of files and classes.
+    #[arg(long, value_name = "FILE")]
+    labels: Option<String>,
+    /// The level of 16-bit images that becomes white, such as 4095. It is recorded with the table [default: 255, 1023, 4095 or 65535, by
+    /// the brightest image].
+    #[arg(long, value_name = "LEVEL")]
+    white: Option<NonZeroU16>,
     /// Let a small net learn from the model's answers, and answer the images that it is sure of.
     ///
     /// A random sample of these images proves --lose and the recalls. If no student can pay, the model answers all.
@@ -75,6 +84,10 @@ pub(crate) async fn run(
         "--protect and --recall need --faster"
     );
     let place = Place::of(&arguments.out).with_context(|| format!("--out {}", printable(&arguments.out)))?;
+    ensure!(
+        arguments.labels.is_none() || place.is_coco(),
+        "--labels gives the ids of COCO results, so --out must end in .json"
+    );
     let mut site = Site::of(arguments.pools.as_deref(), target()?)?;
     if arguments.pools.is_none() {
         end_on_signals(site.after_signal())?;
@@ -89,27 +102,34 @@ pub(crate) async fn run(
             !place.is_coco() || answerer.package.answer() == Answer::Objects,
             "a .json file is for a detector's COCO results; for this model, let --out end in .jsonl, .csv or .parquet"
         );
-        Ok(answerer)
+        if let Some((given, packaged)) = arguments.white.zip(answerer.package.fit.white()) {
+            ensure!(
+                given == packaged,
+                "the package was made for the white {packaged}, not {given}; leave --white out"
+            );
+        }
+        let ids = arguments.coco_ids(&images, &answerer.package.classes)?;
+        Ok((answerer, ids))
     };
     let answerer = block_in_place(answerer);
     if answerer.is_err() && is_new {
         block_in_place(|| Place::tidy(&base));
     }
-    let mut answerer = answerer?;
+    let (mut answerer, ids) = answerer?;
     let columns = columns.filter(|own| answerer.takes(own));
     let mut places = vec![source, base.url().into()];
     places.extend(columns.iter().map(|own| own.url().into()));
     let limits = answerer.faster.as_ref().map(|own| own.limits.digest());
-    let mut table = block_in_place(|| {
-        Table::open(
-            place.clone(),
-            base,
-            images,
-            answerer.nets.clone(),
-            limits,
-            &Display::new(),
-        )
-    })?;
+    let (nets, identity) = answerer.nets.clone();
+    let method = Method {
+        nets,
+        identity,
+        uncorrected: answerer.uncorrected,
+        package: answerer.package.clone(),
+        limits,
+        white: arguments.white,
+    };
+    let mut table = block_in_place(|| Table::open(place.clone(), base, images, method, &Display::new()))?;
     columns.into_iter().for_each(|own| table.use_columns(own));
     let mut rounds = Rounds::new(&mut table, &answerer);
     if rounds.has_work() {
@@ -119,7 +139,7 @@ pub(crate) async fn run(
         }
     }
     let run = rounds.end();
-    let counts = block_in_place(|| table.write(&answerer.package, &Display::new()))?;
+    let counts = block_in_place(|| table.write(ids.as_ref(), &Display::new()))?;
     table
         .warnings
         .iter()
@@ -146,6 +166,18 @@ fn end_on_signals(hint: &'static str) -> anyhow::Result<()> {
 }
 
 impl Args {
+    fn coco_ids(&self, images: &Images, classes: &[String]) -> anyhow::Result<Option<CocoIds>> {
+        let Some(file) = &self.labels else {
+            return Ok(None);
+        };
+        let path = arguments::local(file)
+            .map_err(anyhow::Error::msg)
+            .context("--labels")?;
+        CocoIds::read(&path, images, classes)
+            .map(Some)
+            .with_context(|| format!("--labels {}", printable_path(&path)))
+    }
+
     /// The place of the original files, and any columns that were made of them.
     fn source(&self) -> anyhow::Result<(String, Option<Converted>)> {
         let source = match arguments::base(&self.source, "".as_ref())

@@ -90,6 +90,7 @@ pub(super) fn resolved_in(
             origin: digest,
             seconds: 1.0,
             unread: Vec::new(),
+            is_corrected: false,
         }),
     };
     let spec = Spec::parse(&format!(

@@ -34,6 +34,7 @@ def predict(
 
         summary = imgcalc.predict("photos", model="model.onnx", out="answers.parquet", faster=True, lose=0.01, protect=["deer"])
         table = pandas.read_parquet("answers.parquet")
+        imgcalc.predict("scans", model="detector.onnx", out="results.json", labels="annotations.json", white=4095)
 
     With `progress`, its progress and warnings go to `sys.stderr`. `program` is the path of `imgcalc`; the default is the one
     installed with this package, or else the one in PATH.

@@ -2,6 +2,7 @@
 
 use super::fields::Number;
 use crate::files::mapping::Mapping;
+use crate::labels::run_lengths::pack;
 use imgcalc_shared::detection::{Edges, MASK_SIDE, Mask};
 use serde::de::{IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -232,20 +233,6 @@ impl Runs {
             Counts::Packed(_) => pack(&counts).into(),
         })
     }
-}
-
-/// The reverse of [`unpack`].
-fn pack(counts: &[i64]) -> String {
-    let mut text = String::new();
-    for (at, count) in counts.iter().enumerate() {
-        let mut number = count - if at > 2 { counts[at - 2] } else { 0 };
-        while !(-16..16).contains(&number) {
-            text.push(char::from(b'0' + 32 + (number & 31) as u8));
-            number >>= 5;
-        }
-        text.push(char::from(b'0' + (number & 31) as u8));
-    }
-    text
 }
 
 /// The x of each point where the outline of a polygon crosses a horizontal line.

@@ -1,12 +1,12 @@
 //! What answers: a package as it is, or a model, and with `--faster` the students that may learn from it.
 
-use super::Args;
+use super::{Args, identity};
 use crate::run::model::ModelArgs;
 use crate::run::weights::{CHEAP, add_weights, name_of};
 use crate::show::output::Exit;
 use anyhow::{Context, ensure};
 use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::Nets;
+use imgcalc_data::predict::{Correction, Nets};
 use imgcalc_data::{Base, local_files};
 use imgcalc_infer::steps;
 use imgcalc_planning::confirm::faster::Student;
@@ -33,6 +33,8 @@ const PACKAGE_SECONDS: [f64; 2] = [0.002, 0.02];
 pub(super) struct Answerer {
     /// With what tells them from other nets, and from other preprocessing.
     pub(super) nets: (Nets, Digest),
+    /// See [`identity::uncorrected`].
+    pub(super) uncorrected: Option<(Digest, Correction)>,
     /// The description of the last.
     pub(super) package: Package,
     /// About what an image takes.
@@ -62,8 +64,13 @@ impl Answerer {
         let path = &arguments.model;
         if !is_package(path)? {
             let name = name_of("model", &path.to_string_lossy());
+            let earlier = identity::earlier_facts(base, &name)?;
             let facts = arguments.running.add(path, arguments.size, base.url(), &name)?;
-            return Answerer::of_model(arguments, &facts, base, images, columns);
+            return Ok(Answerer {
+                uncorrected: earlier
+                    .and_then(|earlier| identity::uncorrected(&earlier, &facts, arguments.scaled_jpeg)),
+                ..Answerer::of_model(arguments, &facts, base, images, columns)?
+            });
         }
         let has_options =
             arguments.running != ModelArgs::default() || arguments.size.is_some() || arguments.scaled_jpeg;
@@ -87,6 +94,7 @@ impl Answerer {
         let identity = Digest::of_value(&files.iter().map(|file| file.digest).collect::<Vec<_>>());
         Ok(Answerer {
             nets: (Nets::Package(files), identity),
+            uncorrected: None,
             seconds: PACKAGE_SECONDS[usize::from(package.students.is_none() && package.first.is_none())],
             package,
             faster: None,
@@ -104,7 +112,7 @@ impl Answerer {
     ) -> anyhow::Result<Answerer> {
         let mut setup = folder::model_setup(facts);
         setup.model.rules.scaled_jpeg = arguments.scaled_jpeg;
-        let identity = Digest::of_value(&(&facts.model, &setup.names, arguments.scaled_jpeg));
+        let identity = identity::of(facts, arguments.scaled_jpeg);
         let format = setup.family().format(setup.block, 1)?;
         let package = Package {
             classes: setup.classes(),
@@ -118,6 +126,7 @@ impl Answerer {
         };
         let mut answerer = Answerer {
             nets: (Nets::Model(package.clone().into()), identity),
+            uncorrected: None,
             package,
             seconds: facts.seconds,
             faster: None,

@@ -5,11 +5,12 @@ use super::rounds::Run;
 use crate::show::{lead, output};
 use imgcalc_client::lead::classes;
 use imgcalc_client::units::{self, grouped, limit, percent};
-use imgcalc_data::predict::{Counts, Place, Table};
+use imgcalc_data::predict::{Correction, Counts, Place, Table};
 use imgcalc_planning::predict::{Gain, Proof};
 use imgcalc_program::printable;
 use imgcalc_shared::predict::{Round, Stage};
 use serde::Serialize;
+use std::num::NonZeroU16;
 
 /// The most classes and errors in the text. The JSON has all classes, and the table all errors.
 const CLASSES_MAX: usize = 12;
@@ -25,8 +26,12 @@ pub(super) struct Summary {
     table: Option<String>,
     #[serde(flatten)]
     counts: Counts,
-    /// The files that had no row before this run.
+    /// The files that had no valid row before this run.
     new: u64,
+    /// The rows among those that an earlier run had answered.
+    answered_again: Vec<AnsweredAgain>,
+    /// The level of 16-bit images that becomes white.
+    white: Option<NonZeroU16>,
     /// Files that are no images, and have no row.
     passed_over: usize,
     #[serde(skip)]
@@ -38,6 +43,13 @@ pub(super) struct Summary {
     audit: Option<Audit>,
     /// `None` without `--faster`.
     faster: Option<Faster>,
+}
+
+#[derive(Serialize)]
+struct AnsweredAgain {
+    correction: Correction,
+    rows: u64,
+    reason: &'static str,
 }
 
 #[derive(Serialize)]
@@ -101,7 +113,17 @@ impl Summary {
             out: place.to_string(),
             table: place.is_coco().then(|| printable(place.beside_coco())),
             counts,
-            new: run.files,
+            new: run.files.max(table.fresh_rows()),
+            answered_again: table
+                .corrections()
+                .into_iter()
+                .map(|(correction, rows)| AnsweredAgain {
+                    correction,
+                    rows,
+                    reason: correction.reason(),
+                })
+                .collect(),
+            white: table.white(),
             passed_over,
             passed_example,
             bytes_read: own().map(|findings| findings.bytes_read).sum(),
@@ -143,6 +165,25 @@ impl Summary {
                 grouped(self.new)
             ),
         ));
+        for again in &self.answered_again {
+            facts.push((
+                "answered again",
+                format!("{}, because {}", grouped(again.rows), again.reason),
+            ));
+        }
+        if let Some(name) = counts.first_dropped.first() {
+            facts.push((
+                "rows dropped",
+                format!(
+                    "{}, whose files have left the source, such as {}",
+                    grouped(counts.dropped),
+                    printable(name)
+                ),
+            ));
+        }
+        if let Some(white) = self.white {
+            facts.push(("white", format!("level {white} of 16-bit images")));
+        }
         facts.extend((!steps.is_empty()).then(|| ("answers", steps.join(", "))));
         facts.extend((counts.nothing_found > 0).then(|| ("nothing found", grouped(counts.nothing_found))));
         facts.push(("errors", grouped(counts.errors)));
@@ -227,6 +268,40 @@ impl Audit {
     }
 }
 
+/// What a proof has measured, and what it does not cover.
+fn about_sample(proof: &Proof) -> Vec<String> {
+    let protection = proof.protection.as_ref();
+    let suspects = classes::suspects(protection);
+    let mut sentences = vec![format!(
+        "In a fresh random sample of {} images, the student would have changed {}{}; its threshold was set to allow that many, so the table's share may differ.",
+        grouped(proof.images),
+        grouped(if suspects.is_some() {
+            proof.changed_before_repair
+        } else {
+            proof.changed
+        }),
+        if suspects.is_some() {
+            " without a repair"
+        } else {
+            ""
+        },
+    )];
+    sentences.extend(suspects);
+    sentences.extend(classes::deferred(&proof.deferred));
+    sentences.extend(proof.classes.iter().map(classes::measured));
+    sentences.extend(classes::unprotected(protection));
+    sentences.push("The proof covers the answers of all files together, not a single subfolder.".into());
+    let scale = if proof.is_calibrated {
+        "The student's confidences are mapped to the model's scale, without a proof"
+    } else {
+        "Any confidences of the student are on its own scale"
+    };
+    sentences.push(format!(
+        "{scale}; to prove a cut-off, give it as --threshold, with a new --out."
+    ));
+    sentences
+}
+
 impl Faster {
     fn text(&self) -> String {
         let mut sentences = Vec::new();
@@ -250,14 +325,7 @@ impl Faster {
                 limit(lose),
                 recalls.collect::<String>()
             ));
-            sentences.push(format!(
-                "In a fresh random sample of {} images, the student would have changed {}.",
-                grouped(proof.images),
-                grouped(proof.changed)
-            ));
-            sentences.extend(proof.classes.iter().map(classes::measured));
-            sentences.extend(classes::unprotected(proof.protection.as_ref()));
-            sentences.push("The proof covers answers, not confidences; if you have a cut-off for those, give it as --threshold.".into());
+            sentences.extend(about_sample(proof));
         }
         let whose = if self.proofs.is_empty() {
             "No student has answered"

@@ -1,0 +1,214 @@
+//! The reasons for which a stored row is answered again although its file has not changed.
+//!
+//! Each note has the version of the computation that gave its rows. To correct stored rows, raise [`VERSION`], and add a variant, its
+//! place in `Correction::ALL` and its row in `Correction::facts`.
+
+use super::cells::Row;
+use imgcalc_shared::fit::Frame;
+use imgcalc_shared::model::{Kind, Parts, Scores};
+use imgcalc_shared::package::Package;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::cell::OnceCell;
+
+/// The version of the rows that this release computes. Those of 0.4 have the version 0.
+pub(super) const VERSION: u32 = 1;
+/// The number of objects that version 0 kept of an image.
+const EARLIER_OBJECTS_MAX: usize = 300;
+
+/// The names are part of the public interface.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Correction {
+    Prompts,
+    ClassIds,
+    White,
+    NotFinite,
+    ObjectLimit,
+    BoxUnit,
+    CoarseMasks,
+    Proof,
+}
+
+/// The rows that a correction concerns.
+enum Concerns {
+    /// All rows, because the model itself has changed.
+    ReplacedModel,
+    /// The rows of 16-bit images whose white is not the table's.
+    OtherWhite,
+    /// The students' rows in the rounds that the planner names.
+    RefutedRounds,
+    /// The rows below this version for which the function holds.
+    Before(u32, fn(&StoredRow) -> bool),
+}
+
+/// A row, with what is known about its table.
+pub(super) struct StoredRow<'a> {
+    row: &'a Row,
+    package: &'a Package,
+    is_coco: bool,
+    cells: OnceCell<Value>,
+}
+
+impl Correction {
+    const ALL: [Correction; 8] = [
+        Correction::Prompts,
+        Correction::ClassIds,
+        Correction::White,
+        Correction::NotFinite,
+        Correction::ObjectLimit,
+        Correction::BoxUnit,
+        Correction::CoarseMasks,
+        Correction::Proof,
+    ];
+
+    fn facts(self) -> (Concerns, &'static str) {
+        match self {
+            Correction::Prompts => (
+                Concerns::ReplacedModel,
+                "an earlier version left capitals and punctuation in the prompts of SigLIP 2",
+            ),
+            Correction::ClassIds => (
+                Concerns::ReplacedModel,
+                "an earlier version named the classes in their order, and not by their ids",
+            ),
+            Correction::White => (
+                Concerns::OtherWhite,
+                "these 16-bit images had another white than the table has now",
+            ),
+            Correction::NotFinite => (
+                Concerns::Before(1, may_be_infinite),
+                "an earlier version took infinite outputs for answers",
+            ),
+            Correction::ObjectLimit => (
+                Concerns::Before(1, may_lack_objects),
+                "an earlier version kept at most 300 objects of an image",
+            ),
+            Correction::BoxUnit => (
+                Concerns::Before(1, has_all_boxes_in_the_corner),
+                "an earlier version did not check that boxes are in pixels",
+            ),
+            Correction::Proof => (
+                Concerns::RefutedRounds,
+                "an earlier version let a student answer although its sample showed a lost class, or images on which the model fails",
+            ),
+            Correction::CoarseMasks => (
+                Concerns::Before(1, has_coarse_masks),
+                "an earlier version kept only coarse masks, and COCO results need the full ones",
+            ),
+        }
+    }
+
+    /// Completes the words "answered again, because".
+    pub fn reason(self) -> &'static str {
+        self.facts().1
+    }
+
+    /// The first correction that a row of this version lacks, as far as the row itself shows that.
+    pub(super) fn of(row: &Row, version: u32, package: &Package, is_coco: bool) -> Option<Correction> {
+        let stored = StoredRow {
+            row,
+            package,
+            is_coco,
+            cells: OnceCell::new(),
+        };
+        Correction::ALL
+            .into_iter()
+            .find(|correction| match correction.facts().0 {
+                Concerns::Before(corrected, is_concerned) => version < corrected && is_concerned(&stored),
+                Concerns::ReplacedModel | Concerns::OtherWhite | Concerns::RefutedRounds => false,
+            })
+    }
+}
+
+impl StoredRow<'_> {
+    fn cells(&self) -> &Value {
+        self.cells
+            .get_or_init(|| serde_json::from_str(self.row.cells.get()).unwrap_or_default())
+    }
+
+    /// Most rows need not be parsed.
+    fn mentions(&self, word: &str) -> bool {
+        self.row.cells.get().contains(word)
+    }
+
+    fn list(&self, column: &str) -> &[Value] {
+        if !self.mentions(column) {
+            return &[];
+        }
+        self.cells()[column].as_array().map_or(&[], Vec::as_slice)
+    }
+
+    fn width_and_height(&self) -> [f64; 2] {
+        ["width", "height"].map(|side| self.cells()[side].as_f64().unwrap_or(1.0))
+    }
+}
+
+/// Such numbers were stored as `null`. The infinite logit of a label became a confidence of 1.
+fn may_be_infinite(stored: &StoredRow) -> bool {
+    let has_logits = stored
+        .package
+        .model
+        .as_ref()
+        .is_some_and(|model| model.rules.scores == Some(Scores::Logits));
+    stored.mentions("null") && has_null(stored.cells())
+        || has_logits
+            && !stored.row.is_by_student
+            && stored
+                .list("labels")
+                .iter()
+                .any(|label| label["confidence"] == 1.0)
+}
+
+fn has_null(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Array(items) => items.iter().any(has_null),
+        // An image from columns has no size.
+        Value::Object(fields) => fields
+            .iter()
+            .any(|(name, field)| name != "width" && name != "height" && has_null(field)),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
+    }
+}
+
+/// Objects in the padding and those with empty masks were dropped after the limit, so a row with fewer may have reached it too.
+fn may_lack_objects(stored: &StoredRow) -> bool {
+    let count = stored.list("objects").len();
+    let Some(model) = stored
+        .package
+        .model
+        .as_ref()
+        .filter(|_| 3 * count >= EARLIER_OBJECTS_MAX)
+    else {
+        return false;
+    };
+    let [width, height] = stored.width_and_height();
+    let is_padded = matches!(model.resize.frame, Frame::Letterbox | Frame::Strided { .. })
+        && width * f64::from(model.size.height) != height * f64::from(model.size.width);
+    count >= EARLIER_OBJECTS_MAX || is_padded || model.rules.parts == Some(Parts::Masks)
+}
+
+/// The test picture shows a wrong unit at once, unless the model lists only the objects that it finds.
+fn has_all_boxes_in_the_corner(stored: &StoredRow) -> bool {
+    let objects = stored.list("objects");
+    let Some(model) = stored.package.model.as_ref().filter(|_| !objects.is_empty()) else {
+        return false;
+    };
+    let width = stored.width_and_height()[0].min(model.size.width.into());
+    let is_in_corner = |object: &Value| {
+        ["right", "bottom"]
+            .iter()
+            .all(|edge| object[edge].as_f64().is_some_and(|share| share * width < 2.0))
+    };
+    matches!(model.kind, Kind::YoloNms | Kind::Torchvision) && objects.iter().all(is_in_corner)
+}
+
+fn has_coarse_masks(stored: &StoredRow) -> bool {
+    stored.is_coco
+        && stored.package.model.is_some()
+        && stored
+            .list("objects")
+            .iter()
+            .any(|object| object.get("mask").is_some())
+}
