@@ -7,6 +7,7 @@
 #   python.sh peers       for `make bench-storage` (about 750 MB)
 #   python.sh pytorch     for `make bench-engine` and `make bench-loader` (4.7 GB)
 #   python.sh pretrained  for the tests of nets from the Hub and of int8 packages (about 200 MB)
+#   python.sh pyarrow     for the check of released Parquet tables (about 170 MB)
 #   python.sh dashboards  for `make bench-web` (about 370 MB)
 #   python.sh servers     for `make bench-serve` (about 330 MB)
 #   python.sh turbo       for `make bench-jpeg` (about 80 MB)

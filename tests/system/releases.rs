@@ -17,11 +17,14 @@ fn plain_python() -> Command {
     python
 }
 
-/// A Python with PyTorch, ONNX and the package `imgcalc`. It caches its bytecode in `target`.
+/// A Python with PyTorch, ONNX, pyarrow and the package `imgcalc`. It caches its bytecode in `target`.
 fn full_python() -> Command {
     let variables = programs::python_with_nets();
     let [(_, interpreter), (_, packages), _] = &variables;
-    let packages = format!("{packages}:{}", root().join(".deps/python-package").display());
+    let packages = format!(
+        "{packages}:{0}/python-package:{0}/pyarrow",
+        root().join(".deps").display()
+    );
     let mut python = Command::new(interpreter);
     python
         .envs(variables)
@@ -30,10 +33,10 @@ fn full_python() -> Command {
     python
 }
 
-fn check(sandbox: &Sandbox, mut python: Command, arguments: &[&str]) -> ProgramOutput {
+fn run_script(sandbox: &Sandbox, mut python: Command, script: &str, arguments: &[&str]) -> ProgramOutput {
     let imgcalc = programs::program("imgcalc");
     python
-        .arg(root().join("tests/releases/scripts/check.py"))
+        .arg(root().join("tests/releases/scripts").join(script))
         .arg(imgcalc.parent().expect("the program is in a folder"))
         .env("TMPDIR", sandbox.path(""));
     programs::start(&mut sandbox.marked(python, arguments)).finish(PATIENCE)
@@ -42,7 +45,7 @@ fn check(sandbox: &Sandbox, mut python: Command, arguments: &[&str]) -> ProgramO
 /// The output must contain `summaries`, which shows that nothing was left out.
 fn assert_holds(python: Command, arguments: &[&str], summaries: &[&str]) {
     let sandbox = Sandbox::new();
-    let printed = check(&sandbox, python, arguments).ok().stdout;
+    let printed = run_script(&sandbox, python, "check.py", arguments).ok().stdout;
     for summary in summaries {
         assert!(printed.contains(summary), "no {summary:?} in\n{printed}");
     }
@@ -50,7 +53,7 @@ fn assert_holds(python: Command, arguments: &[&str], summaries: &[&str]) {
 }
 
 fn assert_part_holds(release: &str, part: &str, promises: u32) {
-    let needs_packages = ["hub", "python"].contains(&part);
+    let needs_packages = ["hub", "python", "parquet"].contains(&part);
     assert_holds(
         if needs_packages {
             full_python()
@@ -80,7 +83,34 @@ parts_hold! {
     of_e82cca72 { work: 9, design: 14, hub: 3, python: 5 }
     of_a55b8344 { work: 9, design: 14, hub: 3, python: 11, model: 10, data: 11 }
     of_2a150bc2 { work: 9, design: 14, hub: 3, python: 13, model: 10, data: 11, faster: 13, receipts: 6 }
+    of_79f48603 {
+        work: 9, design: 14, hub: 3, python: 17, model: 9, data: 11, faster: 13, receipts: 6,
+        tables: 9, proofs: 4, protection: 6, parquet: 1
+    }
 }
+
+fn assert_sequence_works(name: &str) {
+    let sandbox = Sandbox::new();
+    let printed = run_script(&sandbox, full_python(), "replay.py", &["--only", name])
+        .ok()
+        .stdout;
+    assert!(printed.contains("1 of 1 sequences work"), "{printed}");
+    sandbox.assert_nothing_runs("the replay");
+}
+
+/// Makes a test of each sequence of released commands. `.ci/rotation.toml` names these tests.
+macro_rules! sequences_work {
+    ($($name:ident),+) => {
+        mod in_an_empty_folder {
+            $(#[test]
+            fn $name() {
+                super::assert_sequence_works(stringify!($name));
+            })+
+        }
+    };
+}
+
+sequences_work!(searches, design, model, faster, tables);
 
 fn release_of(module: &str) -> &str {
     module.trim_start_matches("of_")
@@ -164,9 +194,10 @@ fn a_changed_answer_and_a_name_that_is_gone_are_found() {
     std::fs::write(release.join("answers.jsonl"), answers.join("\n")).unwrap();
     std::fs::write(release.join("surface.txt"), gone.join("\n")).unwrap();
 
-    let output = check(
+    let output = run_script(
         &sandbox,
         plain_python(),
+        "check.py",
         &["changed", "--only=answers", "--only=surface"],
     );
     let changed = [

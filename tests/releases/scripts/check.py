@@ -117,7 +117,7 @@ def possible_parts(releases: list[Path]) -> Iterator[str]:
     for part in PARTS:
         if not (missing := extra.missing_packages(part)):
             yield part
-        elif any((release / extra.EXTRA).is_file() for release in releases):
+        elif any(part in parts and (release / name).is_file() for name, parts in extra.ARCHIVES.items() for release in releases):
             print(f"the part {part} is left out, because this Python lacks {' and '.join(missing)}")
 
 

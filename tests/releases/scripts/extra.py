@@ -16,12 +16,18 @@ import faster_receipts
 import model_data
 import model_programs
 import model_python
+import table_builds
+import table_claims
+import table_programs
+import table_python
 from answers import NET_TOLERANCE, TOLERANCE
 from programs import HERE, Programs, extract
 
 EXTRA = "extra.tar.gz"
 MODEL = "model.tar.gz"
 FASTER = "faster.tar.gz"
+# Tables repeat much, so xz takes a quarter of the bytes of gzip.
+TABLES = "tables.tar.xz"
 # In each archive: the result of each probe, by its name.
 EXPECTED = "expected.json"
 
@@ -122,9 +128,45 @@ FASTER_PARTS: dict[str, dict[Probe, float]] = {
         faster_python.a_new_drop_in_file_gives_the_same_outputs: 2e-3,
     },
 }
-ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS, FASTER: FASTER_PARTS}
-PARTS = tuple(EXTRA_PARTS | MODEL_PARTS | FASTER_PARTS)
-PACKAGES = {"hub": ("torch", "onnx"), "python": ("torch", "onnx", "onnxruntime", "imgcalc")}
+TABLES_PARTS: dict[str, dict[Probe, float]] = {
+    "tables": {
+        table_programs.finished_tables_need_no_work: TOLERANCE,
+        table_programs.deleted_tables_are_written_again: TOLERANCE,
+        table_programs.new_tables_have_the_same_columns_and_answers: NET_TOLERANCE,
+        table_programs.only_new_and_changed_files_are_answered: NET_TOLERANCE,
+        table_programs.another_model_and_an_edited_table_are_refused: NET_TOLERANCE,
+        table_programs.the_killed_table_goes_on: NET_TOLERANCE,
+        table_programs.the_killed_table_goes_on_with_a_pool: NET_TOLERANCE,
+        table_programs.old_columns_give_the_answers_of_the_files: NET_TOLERANCE,
+        table_programs.old_columns_take_more_images: NET_TOLERANCE,
+    },
+    "proofs": {
+        table_programs.the_table_with_a_student_keeps_its_rows_and_its_proof: NET_TOLERANCE,
+        table_programs.the_killed_proof_goes_on: NET_TOLERANCE,
+        table_programs.the_killed_student_goes_on_under_its_proof: NET_TOLERANCE,
+        table_programs.the_stored_student_answers_added_files: NET_TOLERANCE,
+    },
+    "protection": {
+        table_builds.builds_keep_their_answers: TOLERANCE,
+        table_builds.the_same_searches_train_nothing: NET_TOLERANCE,
+        table_builds.the_noted_students_are_offered_for_a_changed_folder: NET_TOLERANCE,
+        table_builds.packages_describe_themselves_and_are_served: NET_TOLERANCE,
+        table_builds.a_new_deploy_after_gc_gives_the_same_answers: NET_TOLERANCE,
+        table_builds.pools_with_an_image_or_a_file_give_the_same_pods: NET_TOLERANCE,
+    },
+    "parquet": {
+        table_python.parquet_tables_keep_their_types_and_rows: NET_TOLERANCE,
+    },
+    "python": {
+        table_python.tables_of_a_converted_model_and_of_settings_beside_a_file_go_on: NET_TOLERANCE,
+        table_python.the_predictor_takes_every_kind_of_input: NET_TOLERANCE,
+        table_python.the_pickled_predictor_opens_without_its_file: NET_TOLERANCE,
+        table_python.python_continues_a_table_and_raises_its_error: NET_TOLERANCE,
+    },
+}
+ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS, FASTER: FASTER_PARTS, TABLES: TABLES_PARTS}
+PARTS = tuple(EXTRA_PARTS | MODEL_PARTS | FASTER_PARTS | TABLES_PARTS)
+PACKAGES = {"hub": ("torch", "onnx"), "python": ("torch", "onnx", "onnxruntime", "imgcalc"), "parquet": ("pyarrow",)}
 
 
 def missing_packages(part: str) -> list[str]:
@@ -164,6 +206,8 @@ def prepared(archive: Path, part: str, folder: Path, temporary: Path) -> Iterato
         if not root.exists():
             extract(archive, root)
         programs = programs_in(folder, root)
+        if archive.name == TABLES:
+            table_claims.move(root, table_claims.RECORDED, programs.root)
         # These parts also show that gc leaves what they need. In the others, probes run it.
         if archive.name == EXTRA and part != "design" and number == 0:
             extra_programs.collect_garbage(programs)

@@ -31,7 +31,7 @@ def write_model(programs: Programs) -> None:
     programs.run(f"imgcalc confirm photos-model --formats {PLACED} --trainings 0")
     programs.run(f"imgcalc deploy photos-model --format {PLACED} --out model.onnx")
     programs.run("imgcalc encode inputs --codebook model.codebook --out small")
-    # The stored spec is that of `find` again, with its own confirmation.
+    # The named format must outlast another `find`.
     find(programs, FINISHED)
 
 

@@ -19,6 +19,8 @@ PATIENCE_SECONDS = 600
 # fixture opens wherever it is unpacked.
 HERE = "/proc/self/cwd"
 BASE = f"file://{HERE}/base"
+# `df` and `gc` treat recent files differently, so all files are old from the start.
+MODIFIED_SECONDS = 1_600_000_000
 
 Found = TypeVar("Found")
 
@@ -35,7 +37,7 @@ def ensure(holds: object, otherwise: str) -> None:
 def extract(archive: Path, root: Path, *members: str) -> None:
     """Unpacks an archive, or only these members, into a new folder."""
     root.mkdir()
-    subprocess.run(["tar", "--no-same-owner", "-xzf", archive, "-C", root, *members], check=True)
+    subprocess.run(["tar", "--no-same-owner", "-xf", archive, "-C", root, *members], check=True)
 
 
 def wait_for(what: str, process: subprocess.Popen[bytes], look: Callable[[], Found | None]) -> Found:

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+from importlib.util import find_spec
 from pathlib import Path
 
 import contents
@@ -14,13 +15,18 @@ import extra
 import extra_contents
 import faster_contents
 import surface
+import table_contents
 from answers import Asker, questions
 from check import CHECKOUT, PARTS, RELEASES, check, programs_folder, unpack
-from programs import Broken, Programs, ensure, extract
+from programs import MODIFIED_SECONDS, Broken, Programs, ensure, extract
 
-ARCHIVE_BYTES_MAX = {"fixture.tar.gz": 600_000, extra.EXTRA: 1_200_000, extra.MODEL: 700_000, extra.FASTER: 700_000}
-# `df` and `gc` treat recent files differently, so all files are old from the start.
-MODIFIED_SECONDS = 1_600_000_000
+ARCHIVE_BYTES_MAX = {
+    "fixture.tar.gz": 600_000,
+    extra.EXTRA: 1_200_000,
+    extra.MODEL: 700_000,
+    extra.FASTER: 700_000,
+    extra.TABLES: 1_200_000,
+}
 
 
 def git(*arguments: str) -> str:
@@ -35,10 +41,10 @@ def pack(root: Path, archive: Path, forbidden: list[Path]) -> None:
         return entry
 
     for file in filter(Path.is_file, root.rglob("*")):
-        stored = file.read_bytes()
+        stored = table_contents.decompressed(file)
         for path in forbidden:
             ensure(bytes(path) + b"/" not in stored, f"{file.relative_to(root)} names {path}, which other machines lack")
-    with tarfile.open(archive, "w:gz") as packed:
+    with tarfile.open(archive, f"w:{archive.suffix[1:]}") as packed:
         for entry in sorted(root.iterdir()):
             packed.add(entry, entry.name, filter=anonymous)
     size = archive.stat().st_size
@@ -82,12 +88,21 @@ def record_faster(release: Path, folder: Path, temporary: Path) -> None:
     record_probes(written, release / extra.FASTER, folder, temporary)
 
 
+def record_tables(release: Path, folder: Path, temporary: Path) -> None:
+    written = temporary / "tables"
+    extract(table_contents.INPUTS_ARCHIVE, written, *table_contents.INPUTS)
+    table_contents.write(extra.programs_in(folder, written))
+    record_probes(written, release / extra.TABLES, folder, temporary)
+
+
 def record(folder: Path, commit: str, temporary: Path) -> Path:
     name = git("rev-parse", "--short=8", commit)
     ensure(not (RELEASES / name).exists(), f"{RELEASES / name} exists; a release is recorded only once")
     changed = git("diff", "--name-only", commit, "--", ".", ":!tests", ":!Makefile", ":!.config")
     ensure(not changed, f"these files differ from {name}; commit them first:\n{changed}")
     missing = sorted({package for part in PARTS for package in extra.missing_packages(part)})
+    if not find_spec("zstandard"):
+        missing.append("zstandard")
     ensure(not missing, f"this Python lacks {', '.join(missing)}; use `make release-fixture`")
     release, written = temporary / name, temporary / "written"
     release.mkdir()
@@ -112,6 +127,9 @@ def record(folder: Path, commit: str, temporary: Path) -> Path:
 
     print("recording students, more kinds of model, and receipts", flush=True)
     record_faster(release, folder, temporary)
+
+    print("recording tables, protected classes and the predictor", flush=True)
+    record_tables(release, folder, temporary)
 
     ensure(check(release, folder, CHECKOUT, PARTS, set()), "the programs fail the check of their own fixture")
     return Path(shutil.move(release, RELEASES / name))
