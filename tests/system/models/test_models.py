@@ -137,6 +137,11 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     assert answer["rival"]["input_bytes"] < answer["rival"]["bytes"]
     with host(answer) as post:
         assert all([post(image["name"])["class"]] == image["after"] for image in listing(answer)["images"])
+    run("encode photos --format photos-model --out encoded")
+    images = listing(answer)["images"]
+    encoded = [Path("encoded", image["name"]).with_suffix(".ic") for image in images]
+    with host(answer) as post:
+        assert [[post(file.absolute(), as_it_is=True)["class"]] for file in encoded] == [image["after"] for image in images]
     run("deploy photos-model --files jpeg-source")
     with host(answer) as post:
         assert all([post(image["name"], as_it_is=True)["class"]] == image["before"] for image in listing(answer)["images"])
@@ -172,6 +177,8 @@ def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged()
     report = Path("report.html").read_text()
     assert report.count("<img") == 48 and report.count("&lt;b&gt;") == 24
     assert "does not recommend" in run("deploy flat-model").stderr
+    assert "that `confirm --formats` named" in run(line).stderr
+    run("deploy flat-model --format 1x1-b16-square-k1-q4000")
     package = Path("flat-model.onnx").read_bytes()
     assert package.startswith(Path("plain.onnx").read_bytes())
     onnx.checker.check_model("flat-model.onnx")

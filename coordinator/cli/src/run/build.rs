@@ -83,6 +83,9 @@ pub(crate) async fn to_end(
     if let Some(confirm) = &mut build.confirm {
         confirm.hardware.clone_from(&hardware);
     }
+    if let Some(recorded) = &recorded {
+        recorded.limit_rules(&mut build);
+    }
     let id = build.id();
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = &records
@@ -155,6 +158,7 @@ pub(crate) async fn to_end(
     let view = here.run(&id, workers, file.spec.workers.threads).await?;
     warn_of_missing(&view);
     warn_of_flat_times(&view);
+    note_named_formats(&view);
     Ok(view)
 }
 
@@ -218,6 +222,18 @@ fn advise(build: &Build, dataset: &DatasetFacts) {
         .chain(classes::shortages(build, dataset))
         .chain(forecast)
         .for_each(|line| note!("{line}"));
+}
+
+fn note_named_formats(view: &BuildView) {
+    if let Some((asked, latest)) = view.build.confirm.as_ref().zip(view.build.confirmation())
+        && !latest.formats.is_empty()
+        && latest.formats != asked.formats
+    {
+        note!(
+            "the answer is for the formats that `confirm --formats` named; `imgcalc confirm {}` searches among all",
+            view.id
+        );
+    }
 }
 
 fn warn_of_flat_times(view: &BuildView) {
