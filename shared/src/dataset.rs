@@ -27,6 +27,8 @@ use std::ops::Range;
 pub const ROW_GROUP_IMAGES: u32 = 1024;
 /// Maximum number of classes. Labels are 16 bits wide.
 pub const CLASSES_MAX: usize = 65_535;
+/// The number in [`Manifest::groups`] of all images whose group is so large that it is divided among the splits at random.
+pub const DIVIDED_GROUP: u32 = u32::MAX;
 
 /// See [`Manifest::originals`].
 pub const ORIGINALS_PER_OBJECT: u32 = 16;

@@ -3,7 +3,8 @@
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
 use crate::format::Format;
-use crate::model::{Model, is_sure};
+use crate::model::{Calibration, Model, is_sure};
+use crate::random::Random;
 use crate::task::{Backbone, ConvertStep, Lesson, TrainTask};
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +55,22 @@ pub struct Gate {
     pub threshold: f32,
     /// The [`Guess::classes`] that it may not give.
     pub deferred: Vec<Vec<u16>>,
+    /// For the probabilities of its answers.
+    #[serde(default, skip_serializing_if = "Calibration::is_identity")]
+    pub calibration: Calibration,
+    /// How its proof is drawn. `None` in a search for unsure images, and in rounds of version 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sampling: Option<Sampling>,
+}
+
+/// See [`Gate::sampling`].
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Sampling {
+    /// The number of files that the proof's first sample is drawn from.
+    pub files: u64,
+    /// Whether this round's images are drawn to prove a repair.
+    pub is_for_repair: bool,
 }
 
 /// One training of a student.
@@ -116,6 +133,12 @@ pub struct Findings {
     pub classes: Vec<Vec<u16>>,
     /// For the same images, unless they were taught.
     pub guesses: Vec<Guess>,
+    /// In a proof, a student's guesses for the images on which the model has failed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub guesses_for_errors: Vec<Guess>,
+    /// In a proof, each guess with the [`Model::top_scores`] of the student and of the model.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scores: Vec<(Guess, [Vec<f32>; 2])>,
     /// Their images are those of `classes`, in order.
     pub lessons: Vec<Lesson>,
     /// See [`Stage::Learn`].
@@ -144,6 +167,18 @@ pub struct Round {
     pub listing: Digest,
     /// Until it has ended, only the time that the command itself has taken.
     pub findings: Findings,
+}
+
+/// Moves a uniform random sample of up to `count` of the files to the start, and returns it.
+pub fn draw<T>(files: &mut [T], count: usize, seed: u64) -> &mut [T] {
+    if count >= files.len() {
+        return files;
+    }
+    let mut random = Random::new(seed, "sample");
+    for at in 0..count {
+        files.swap(at, at + random.below((files.len() - at) as u64) as usize);
+    }
+    &mut files[..count]
 }
 
 impl Stage {
@@ -196,6 +231,8 @@ impl Findings {
         self.from_columns += more.from_columns;
         self.classes.extend(more.classes);
         self.guesses.extend(more.guesses);
+        self.guesses_for_errors.extend(more.guesses_for_errors);
+        self.scores.extend(more.scores);
         self.lessons.extend(more.lessons);
         self.students.extend(more.students);
     }

@@ -16,6 +16,13 @@ from scores import Output, outputs_of
 
 # The number of runs on which the result is checked.
 RUNS = 4
+# As in shared/src/model/calibration.rs.
+SECOND_MAX = 0.99
+# The best class keeps at least this multiple of an even share.
+LEAD_MIN = 1.001
+# Probabilities stay between these, so that their logits are finite in float32.
+TINY = 1e-30
+NEARLY_ONE = 1 - 1e-7
 
 
 def confidence(add: Builder, logits: str, settings: dict[str, Any]) -> str:
@@ -68,6 +75,33 @@ def is_watched(add: Builder, logits: str, sure: str, watched: list[tuple[int, fl
     return add("LessOrEqual", sure, add("Gather", most, add("Gather", guesses, 1, axis=1)))
 
 
+def calibrated(add: Builder, logits: str, settings: dict[str, Any], knots: list[list[float]], classes: int) -> str:
+    """The logits of `Calibration::apply` of shared/src/model/calibration.rs."""
+    # The map is a sum of ramps, one between each two knots. The added knot gives a constant map a ramp too.
+    before, after = np.array([*knots, [2, knots[-1][1]]], np.float32).T.astype(float)
+
+    def mapped(scores: str) -> str:
+        ramps = add("Div", add("Sub", add("Unsqueeze", scores, [2]), before[:-1]), np.maximum(np.diff(before), TINY))
+        rise = add("Squeeze", add("MatMul", add("Clip", ramps, 0.0, 1.0), np.diff(after)[:, None]), [2])
+        return add("Clip", add("Add", rise, float(after[0])), TINY, NEARLY_ONE)
+
+    if settings["kind"] == "labels":
+        scores = mapped(add("Sigmoid", logits))
+        return add("Log", add("Div", scores, add("Sub", 1.0, scores)))
+    highest, best = add.several(2, "TopK", add("Softmax", logits), [1])
+    top = add("Max", mapped(highest), LEAD_MIN / classes)
+    rest = add("Sub", 1.0, top)
+    without_best = add("ScatterElements", logits, best, add("Sub", top, 1 / TINY), axis=1)
+    others = add("Mul", add("Softmax", without_best), rest)
+    mean = add("Div", rest, classes - 1.0)
+    second, _ = add.several(2, "TopK", others, [1])
+    spread = add("Min", add("Div", add("Mul", add("Sub", top, mean), SECOND_MAX), add("Max", add("Sub", second, mean), TINY)), 1.0)
+    others = add("Add", add("Mul", spread, others), add("Mul", add("Sub", 1.0, spread), mean))
+    result = add("Log", add("Max", add("ScatterElements", others, best, top, axis=1), TINY))
+    # A softmax ignores the logits' mean, so that stays as it was.
+    return add("Add", result, add("Div", add("ReduceSum", add("Sub", logits, result), [1]), float(classes)))
+
+
 class Steps:
     """Adds the steps of a cascade to a graph, in order."""
 
@@ -84,14 +118,15 @@ class Steps:
         empty = (add("ConstantOfShape", add("Concat", count, [output.width], axis=0)) for output in outputs)
         self.tables = [add("Cast", table, to=output.element) for table, output in zip(empty, outputs, strict=True)]
 
-    def student(self, graph: onnx.GraphProto, keep: int) -> None:
+    def student(self, graph: onnx.GraphProto, keep: int, knots: list[list[float]]) -> None:
         add = self.add.branch()
         images = self.images if self.left == self.all else add("Gather", self.images, self.left)
         logits = add.insert(graph, {"planes": self.image.planes(add, images, keep, self.cascade)})["logits"]
-        rows = [output.of_student(add, logits, self.image.settings) for output in self.outputs]
+        classes = max(output.width for output in self.outputs)
+        given = calibrated(add, logits, self.image.settings, knots, classes) if knots else logits
+        rows = [output.of_student(add, given, self.image.settings) for output in self.outputs]
         sure = confidence(add, logits, self.image.settings)
         is_sure = add("GreaterOrEqual", sure, float(self.cascade["threshold"]))
-        classes = max(output.width for output in self.outputs)
         reasons = []
         if answers := self.cascade.get("deferred"):
             reasons.append(is_deferred(add, logits, self.image.settings, answers, classes))
@@ -146,8 +181,9 @@ def joined(file: bytes, students: list[bytes], cascade: dict[str, Any], outputs:
     if students:
         graphs.replace(graph.output, [value for value in graph.output if any(value.name == own.name for own in outputs)])
         steps = Steps(add, image, outputs, cascade)
-        for student, keep in zip(students, cascade["keeps"], strict=True):
-            steps.student(graphs.opened(student, graphs.opset(model)).graph, keep)
+        calibrations = cascade.get("calibrations") or [[]] * len(students)
+        for student, keep, knots in zip(students, cascade["keeps"], calibrations, strict=True):
+            steps.student(graphs.opened(student, graphs.opset(model)).graph, keep, knots)
         results = steps.model(model.graph)
     else:
         results = add.insert(model.graph, image.shrunk(add, {name: name for name in image.shapes}))
@@ -164,7 +200,8 @@ def results_of(file: bytes, runs: list[Run]) -> list[list[Any]]:
 def drop_in_file(file: bytes, students: list[bytes], cascade: dict[str, Any], sample: list[Run]) -> bytes:
     """`cascade` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`.
 
-    It may list the answers that are `deferred` to the model and the classes that are `watched`, and deny that the preprocessing `has_one_size`.
+    It may list the answers that are `deferred` to the model, the classes that are `watched` and the students' `calibrations`,
+    and deny that the preprocessing `has_one_size`.
     """
     settings = cascade["model"]
     if students and settings.get("whole") and not settings.get("via_input"):

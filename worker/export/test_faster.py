@@ -262,6 +262,21 @@ class DropIn(unittest.TestCase):
         expected = np.where(goes_on[:, None], answers(model, [X])[0], first)
         np.testing.assert_allclose(answers(file, [X])[0], expected, atol=1e-4)
 
+    def test_a_calibrated_student_gives_the_mapped_scores_and_the_same_answers(self):
+        logits = answers(student(2, 4), [stored(LEVELS, 2)])[0]
+        for kind, function, knots in [
+            ("classifier", softmax, [[0.4, 0.27], [0.7, 0.3], [0.9, 0.99]]),
+            ("classifier", softmax, [[1, 0.9]]),
+            ("labels", sigmoid, [[0, 0], [0.3, 0.1], [0.6, 0.6], [0.8, 0.95]]),
+        ]:
+            model = classifier(f"y = {function.__name__.title()}(logits)")
+            file = drop_in(model, [X], cascade={"threshold": 0, "calibrations": [knots, []]}, kind=kind)
+            before, after = function(logits), answers(file, [X])[0]
+            if kind == "classifier":
+                np.testing.assert_array_equal(after.argmax(1), before.argmax(1))
+                before, after = before.max(1), after.max(1)
+            np.testing.assert_allclose(after, np.interp(before, *np.transpose(knots)), atol=1e-4)
+
     def test_outputs_that_students_cannot_give_are_left_out(self):
         model = classifier("y = Neg(logits)", "float[n,3] planes, float[n,4] y, float[n,4] logits")
         file = drop_in(model, [X])

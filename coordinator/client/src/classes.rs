@@ -39,7 +39,7 @@ pub fn shortages(build: &Build, dataset: &DatasetFacts) -> Vec<String> {
         };
         (most < needed as usize).then(|| {
             format!(
-                "warning: probably nothing will hold. A recall of {} needs {needed} test images of {:?}, but there are at most {most}",
+                "warning: probably nothing will hold. A recall of {} needs at least {needed} test images of {:?}, but there are at most {most}",
                 crate::units::limit(request.named_recall()),
                 setup.counted_class(*class)
             )
@@ -50,7 +50,7 @@ pub fn shortages(build: &Build, dataset: &DatasetFacts) -> Vec<String> {
     let needed = images_needed(1.0 - request.lose);
     let copies = (request.groups_count_once() && groups < needed as usize).then(|| {
         format!(
-            "warning: probably nothing will hold. Near-duplicates leave about {groups} independent test images, but a limit of {} needs {needed}",
+            "warning: probably nothing will hold. Near-duplicates leave about {groups} independent test images, but a limit of {} needs at least {needed}",
             crate::units::limit(request.lose)
         )
     });

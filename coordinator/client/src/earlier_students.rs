@@ -11,7 +11,7 @@ use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::faster::{Earlier, Speedup};
 use imgcalc_program::printable_path;
-use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::dataset::{DIVIDED_GROUP, Manifest};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
 use imgcalc_shared::model::Model;
@@ -166,7 +166,9 @@ impl Record {
             let groups = (0..).zip(groups.as_chunks::<4>().0);
             let touched: HashSet<_> = groups
                 .clone()
-                .filter(|(image, _)| learned.contains(image))
+                .filter(|(image, group)| {
+                    learned.contains(image) && u32::from_le_bytes(**group) != DIVIDED_GROUP
+                })
                 .map(|(_, own)| own)
                 .collect();
             learned.extend(groups.filter_map(|(image, own)| touched.contains(own).then_some(image)));

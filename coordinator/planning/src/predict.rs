@@ -1,27 +1,33 @@
 //! Chooses the rounds of `imgcalc predict --faster`. Every answer of the model is kept, so only training and students' time can be wasted.
 //!
 //! ```text
-//! timed sample ─▶ lessons ─▶ students ─┬▶ fresh random sample ─▶ threshold ─▶ the rest
+//! timed sample ─▶ lessons ─▶ students ─┬▶ fresh random sample ─▶ guard, with further samples ─▶ the rest
 //!                              ▲       │
 //!                              └─ unsure images
 //! ```
 //!
 //! Wherever students cannot pay, the model answers the rest. The rounds do not depend on the number of workers.
 
+mod audit;
 mod courses;
+mod guesses;
 mod proof;
 #[cfg(test)]
 mod tests;
 
-pub use proof::{Proof, alarm};
+pub use audit::alarm;
+pub use proof::Proof;
+
+use std::ops::Range;
 
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::predict::{Gate, Round, Spent, Stage};
+use imgcalc_shared::predict::{Gate, Round, Sampling, Spent, Stage};
 use serde::Serialize;
 
 use crate::confirm::faster::Student;
 use crate::confirm::model::ModelSetup;
+use crate::confirm::recall::Suspect;
 use courses::Taught;
 
 /// The shares of the images in the timed sample, in the first lessons and in each round of unsure ones, with the least and most images.
@@ -47,6 +53,8 @@ const WAITED_IMAGES: f64 = 1_000.0;
 const TRAININGS_MAX: usize = 3;
 /// A student searches for unsure images for at most this share of the model's time for all.
 const SEARCH_BUDGET: f64 = 0.02;
+/// A proof's sample grows only while the student takes at most this share of that time on it.
+const PROOF_BUDGET: f64 = 0.06;
 /// A cascade must take at most this share of the model's time.
 const WORTHWHILE: f64 = 0.9;
 
@@ -115,7 +123,10 @@ impl<'a> Job<'a> {
         if self.current().any(has_ended) {
             return self.by_model("");
         }
-        if let Some(proof) = Proof::of(self, self.current()) {
+        if let Some(proof) = Proof::of(
+            self,
+            self.rounds.len() - self.current().count()..self.rounds.len(),
+        ) {
             return self.after(proof);
         }
         let least = self.proof_images()
@@ -141,10 +152,22 @@ impl<'a> Job<'a> {
 
     /// With so many seconds that no round has counted. `None` unless the model has answered any image under these limits.
     pub fn gain(&self, more: f64) -> Option<Gain> {
+        let has_limits = |round: &Round| round.limits == Some(self.limits.digest());
+        let has_student = self
+            .rounds
+            .iter()
+            .any(|round| has_limits(round) && matches!(round.stage, Stage::Prove(_)));
+        // A student that was trained under other limits is part of the set-up.
+        let is_training = |round: &Round| {
+            matches!(
+                round.stage,
+                Stage::Teach { .. } | Stage::TeachUnsure(..) | Stage::Learn(_)
+            )
+        };
         let own = || {
             self.rounds
                 .iter()
-                .filter(|round| round.limits == Some(self.limits.digest()))
+                .filter(|round| has_limits(round) || has_student && is_training(round))
         };
         let seconds = more + own().map(|round| round.findings.seconds).sum::<f64>();
         let answered: u64 = own().map(|round| round.findings.answered).sum();
@@ -158,14 +181,31 @@ impl<'a> Job<'a> {
 
     /// That of each round in which a student has answered under these limits.
     pub fn proofs(&self) -> Vec<Proof> {
-        let limits = Some(self.limits.digest());
+        self.proved_runs()
+            .map(|(_, proof)| proof)
+            .filter(|proof| !proof.is_refuted)
+            .collect()
+    }
+
+    /// The rounds whose students' rows must not stay, because the proof that version 0.4.0 made for them was wrong.
+    pub fn refuted_rounds(&self) -> Vec<usize> {
+        let refuted = self.proved_runs().filter(|(_, proof)| proof.is_refuted);
+        refuted.flat_map(|(run, _)| run).collect()
+    }
+
+    /// Each run of rounds with the same files in which a student has answered under these limits.
+    fn proved_runs(&self) -> impl Iterator<Item = (Range<usize>, Proof)> {
         let runs = self
             .rounds
             .chunk_by(|one, next| (one.limits, one.listing) == (next.limits, next.listing));
-        runs.filter(|run| run[0].limits == limits)
-            .filter(|run| run.iter().any(|round| matches!(round.stage, Stage::Cascade(_))))
-            .filter_map(|run| Proof::of(self, run.iter()))
-            .collect()
+        let mut end = 0;
+        runs.filter_map(move |run| {
+            end += run.len();
+            let has_student = run.iter().any(|round| matches!(round.stage, Stage::Cascade(_)));
+            let places = (has_student && run[0].limits == Some(self.limits.digest()))
+                .then_some(end - run.len()..end)?;
+            Some((places.clone(), Proof::of(self, places)?))
+        })
     }
 
     /// The latest rounds, as far as they had the same files and limits.
@@ -356,39 +396,68 @@ impl<'a> Job<'a> {
         if best.seconds > WORTHWHILE * model {
             return self.by_model(&unsure_in_words(best.model_share));
         }
-        self.sample(Stage::Prove(best.gate_for(0.0)), self.proof_images())
+        let sampling = Some(Sampling {
+            files: self.open,
+            is_for_repair: false,
+        });
+        self.sample(
+            Stage::Prove(Gate {
+                sampling,
+                ..best.gate_for(0.0)
+            }),
+            self.proof_images(),
+        )
     }
 
     fn after(&self, proof: Proof) -> Next {
-        if let Some(rare) = proof.lacking.as_ref().filter(|_| proof.images > 0) {
+        let seconds = |model_share: f64| proof.student_seconds + model_share * self.model_seconds();
+        let pays = |model_share: f64| seconds(model_share) <= WORTHWHILE * self.model_seconds();
+        let can_draw = |more: u64| {
+            let spent = (proof.images + more) as f64 * proof.student_seconds;
+            2 * more <= self.open && spent <= PROOF_BUDGET * self.plain_seconds()
+        };
+        let needs = &proof.needs;
+        if let Some(rare) = needs.lacking.as_ref().filter(|_| proof.images > 0) {
             // A count of 0 says little, so the sample grows in steps.
             let more = rare
                 .sample
                 .saturating_sub(proof.images)
                 .clamp(proof.images / 4 + 1, 3 * proof.images + 1);
-            let spent = (proof.images + more) as f64 * proof.student_seconds;
-            if 2 * more <= self.open && spent <= 2.0 * SEARCH_BUDGET * self.plain_seconds() {
-                return self.sample(
-                    Stage::Prove(Gate {
-                        threshold: 0.0,
-                        ..proof.gate
-                    }),
-                    more,
-                );
+            if can_draw(more) {
+                return self.sample(proof.further(false), more);
             } else if !rare.can_hold {
                 return self.by_model(&rare.in_words());
             }
         }
-        let seconds = proof.student_seconds + proof.model_share * self.model_seconds();
-        if seconds > WORTHWHILE * self.model_seconds() {
-            return self.by_model(&unsure_in_words(proof.model_share));
+        if pays(needs.repair.map_or(proof.model_share, |(_, hoped)| hoped)) {
+            if needs.has_unchecked_class {
+                return self.sample(proof.further(false), proof.images.min(self.open.div_ceil(4)));
+            }
+            if let Some((more, _)) = needs.repair.filter(|(more, _)| can_draw(*more)) {
+                return self.sample(proof.further(true), more);
+            }
+        }
+        if !pays(proof.model_share) {
+            let suspect = proof
+                .protection
+                .as_ref()
+                .and_then(|protection| protection.suspects().first());
+            return self
+                .by_model(&suspect.map_or_else(|| unsure_in_words(proof.model_share), missed_in_words));
         }
         Next {
-            stage: Stage::Cascade(proof.gate),
             images: self.open,
-            seconds,
+            seconds: seconds(proof.model_share),
+            stage: Stage::Cascade(proof.gate),
         }
     }
+}
+
+fn missed_in_words(suspect: &Suspect) -> String {
+    format!(
+        "the student missed {:.0} of the {} sampled images of “{}”, and proving a repair does not pay; --protect none would allow that loss",
+        suspect.missed, suspect.images, suspect.name
+    )
 }
 
 fn unsure_in_words(model_share: f64) -> String {

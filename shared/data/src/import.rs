@@ -14,6 +14,7 @@ mod copies;
 mod cursor;
 mod groups;
 mod known;
+mod large_groups;
 mod near_duplicates;
 mod originals;
 mod plan;

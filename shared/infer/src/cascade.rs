@@ -8,11 +8,14 @@
 //!                       └▶ answer
 //! ```
 
-use imgcalc_shared::model::{Model, Verdict, is_watched};
+use imgcalc_shared::model::{Calibration, Model, Verdict, is_watched};
 use imgcalc_shared::package::Students;
 
 use crate::loss::{self, Difference};
 use crate::{Error, Prediction};
+
+/// Stands for an answer to an image that the model gives none for.
+const NO_CLASS: u16 = u16::MAX;
 
 /// The rules of a package. Steps are numbered from 0. By default, there is only the last one.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +28,8 @@ pub struct Cascade {
     deferred: Vec<Vec<u16>>,
     /// See [`Students::watched`].
     watched: Vec<(u16, f32)>,
+    /// See [`Students::calibrations`].
+    calibrations: Vec<Calibration>,
 }
 
 /// How far an image has come. `S` marks an image that the audit has drawn.
@@ -45,6 +50,7 @@ impl Cascade {
             teacher: Some(model.clone()),
             deferred: students.deferred.clone(),
             watched: students.watched.clone(),
+            calibrations: students.calibrations.clone(),
         }
     }
 
@@ -114,11 +120,22 @@ impl Cascade {
             progress.verdict = self.verdict(step, &prediction)?;
         }
         let prediction = match self.teacher.as_ref().filter(|_| !is_last) {
-            Some(model) => loss::as_model(prediction, model),
+            Some(model) => loss::as_model(prediction, model, self.calibrations.get(step)),
             None => prediction,
         };
         progress.latest = Some((step, prediction));
         Ok(audited)
+    }
+
+    /// Takes a step's error. If the audit has drawn the image, a student's answer in place of the model's error is a change.
+    pub fn record_error<S>(&self, progress: &mut Progress<S>, why: &Error) -> Option<(S, Difference)> {
+        // A failure of the runtime says nothing about the image.
+        let is_changed = progress.verdict == Verdict::Final && !matches!(why, Error::Runtime(_));
+        let classes = [Vec::new(), vec![NO_CLASS]];
+        Some((
+            progress.sample.take_if(|_| is_changed)?,
+            Difference { is_changed, classes },
+        ))
     }
 }
 
@@ -163,6 +180,7 @@ mod tests {
             teacher: serde_json::from_value(model).unwrap(),
             deferred,
             watched: Vec::new(),
+            calibrations: Vec::new(),
         }
     }
 
@@ -215,6 +233,40 @@ mod tests {
                 steps,
                 "{first}"
             );
+        }
+    }
+
+    #[test]
+    fn a_student_s_answer_is_judged_on_its_own_scale_and_given_on_the_model_s() {
+        let cascade = Cascade {
+            calibrations: vec![Calibration(vec![[0.5, 0.5], [1.0, 0.75]]); 2],
+            ..cascade("classifier", Vec::new())
+        };
+        let mut progress = Progress::<()>::new(None);
+        cascade
+            .record(&mut progress, 0, Prediction::Probabilities(vec![0.75, 0.25]))
+            .unwrap();
+        assert_eq!(cascade.next(&progress), None);
+        assert_eq!(
+            progress.into_latest(),
+            Some((0, Prediction::Probabilities(vec![0.625, 0.375])))
+        );
+    }
+
+    #[test]
+    fn an_answer_in_place_of_the_model_s_error_is_audited_as_a_change() {
+        let cascade = cascade("classifier", Vec::new());
+        for (share, expected) in [(0.9, Some(true)), (0.6, None)] {
+            let mut progress = Progress::new(Some(()));
+            cascade
+                .record(
+                    &mut progress,
+                    1,
+                    Prediction::Probabilities(vec![share, 1.0 - share]),
+                )
+                .unwrap();
+            let audited = cascade.record_error(&mut progress, &Error::Classes);
+            assert_eq!(audited.map(|((), difference)| difference.is_changed), expected);
         }
     }
 

@@ -5,7 +5,7 @@ pub mod classes;
 use crate::Error;
 use crate::prediction::{ClassMap, Prediction};
 use imgcalc_shared::detection::Detection;
-use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::model::{Answer, Calibration, Model};
 use imgcalc_shared::task::{Compared, ModelAnswer};
 
 /// Objects of one class are the same from this similarity.
@@ -65,13 +65,15 @@ pub fn lesson(prediction: &Prediction, model: &Model) -> Result<Vec<f32>, Error>
     Ok(vec![if share >= 1.0 { 1.0 } else { share as f32 / 2.0 }])
 }
 
-/// A student's prediction in the form of its model's.
-pub fn as_model(prediction: Prediction, model: &Model) -> Prediction {
+/// A student's prediction in the form of its model's, and with a calibration also on its scale.
+pub fn as_model(mut prediction: Prediction, model: &Model, calibration: Option<&Calibration>) -> Prediction {
     if model.kind.detects() {
-        Prediction::Objects(Vec::new(), Vec::new())
-    } else {
-        prediction
+        return Prediction::Objects(Vec::new(), Vec::new());
     }
+    if let (Prediction::Probabilities(probabilities), Some(calibration)) = (&mut prediction, calibration) {
+        calibration.apply(probabilities, model);
+    }
+    prediction
 }
 
 /// Those from which a student's confidence comes.

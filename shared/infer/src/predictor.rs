@@ -276,7 +276,12 @@ impl Job<'_> {
                 match prediction.and_then(|prediction| predictor.cascade.record(progress, step, prediction)) {
                     Ok(Some((sample, difference))) => sample.settle(difference),
                     Ok(None) => {}
-                    Err(why) => own.progress = Err(why),
+                    Err(why) => {
+                        if let Some((sample, difference)) = predictor.cascade.record_error(progress, &why) {
+                            sample.settle(difference);
+                        }
+                        own.progress = Err(why);
+                    }
                 }
             }
             self.pass_on(own);

@@ -9,7 +9,7 @@ use crate::dataset::Truth;
 use crate::digest::Digest;
 use crate::fit::Fit;
 use crate::format::Format;
-use crate::model::Model;
+use crate::model::{Calibration, Model};
 use crate::task::{Cascade, TaskId};
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -42,6 +42,9 @@ pub struct Students {
     /// For a detector, the least recall of the images with any object, which can raise the alarm too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recall: Option<f64>,
+    /// For each student, the map to the model's scale. It applies once the student's answer stands. Empty before version 0.5.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calibrations: Vec<Calibration>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -63,6 +66,7 @@ impl Cascade {
             protected: Vec::new(),
             scaled_jpeg: self.scaled_jpeg,
             recall: None,
+            calibrations: self.calibrations.clone(),
         })
     }
 }
@@ -106,6 +110,11 @@ impl Students {
             .all(|(class, most)| is_class(class) && (0.0..=1.0).contains(most))
         {
             return Err("it can watch only its own classes, with confidences from 0 to 1".into());
+        }
+        if ![0, self.keeps.len()].contains(&self.calibrations.len())
+            || !self.calibrations.iter().all(Calibration::is_valid)
+        {
+            return Err("each student's calibration must be a monotone map between probabilities".into());
         }
         let is_recall = |recall: f64| recall > 0.0 && recall < 1.0;
         let detects = model.is_some_and(|model| model.kind.detects());

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::dataset::ObjectRef;
 use crate::format::Format;
-use crate::model::{Model, Rules};
+use crate::model::{Calibration, Model, Rules};
 use crate::release::Release;
 use crate::training::Net;
 
@@ -62,6 +62,9 @@ pub enum FasterStep {
         /// Whether the outcome has [`Compared::classes`] and [`Changes::class_losses`].
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         by_class: bool,
+        /// Whether the outcome has [`Changes::scores`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        scores: bool,
     },
     /// Like [`FasterStep::Price`], for stored builds that know no batches.
     Time {
@@ -143,6 +146,9 @@ pub struct Cascade {
     /// See [`crate::package::Students::scaled_jpeg`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scaled_jpeg: bool,
+    /// See [`crate::package::Students::calibrations`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calibrations: Vec<Calibration>,
     /// What answers the rest.
     pub last: LastStep,
 }
@@ -180,6 +186,11 @@ pub struct StepTime {
 impl FasterStep {
     /// The first release whose workers read it.
     pub(super) fn release(&self) -> Release {
+        if matches!(self, FasterStep::Compare { scores: true, .. })
+            || matches!(self, FasterStep::Measure { cascade, .. } if !cascade.calibrations.is_empty())
+        {
+            return Release::V0_5;
+        }
         let is_new = |step: &CascadeStep| match step {
             CascadeStep::Student(_) => false,
             CascadeStep::ScaledStudent(_) => true,
@@ -251,6 +262,12 @@ impl FasterStep {
                 steps.iter().zip(&found.rows).all(|(step, row)| {
                     row.confidences.len() == step.confidences(images)
                         && [0, row.confidences.len()].contains(&row.second_guesses.len())
+                        && [0, images].contains(&row.scores.len())
+                        && row
+                            .scores
+                            .iter()
+                            .flatten()
+                            .all(|score| (0.0..=1.0).contains(score))
                         && row.confidences.iter().all(|own| (0.0..=1.0).contains(own))
                 })
             }

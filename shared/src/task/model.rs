@@ -150,6 +150,9 @@ pub struct Changes {
     /// Its [second guess](crate::model::Model::second_guess) for each. Tasks that version 0.3 could have planned get none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub second_guesses: Vec<u16>,
+    /// The [top scores](crate::model::Model::top_scores) for each image, of the unchanged model or of a student on source files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scores: Vec<Vec<f32>>,
     /// For mAP, what is found in each image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hits: Vec<Vec<Hit>>,

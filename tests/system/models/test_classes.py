@@ -58,8 +58,10 @@ def test_a_class_that_students_cannot_see_is_left_to_the_model(tmp_path, monkeyp
     first = ask(f"build {spec}")
     assert first["faster"]["best"]["deferred"] == [["bolt"]]
     assert all(words in first["lead"]["headline"] for words in ["at most 10.0 points", "80 % of the answers “defect”", "not probabilities"])
+    (suspect,) = first["faster"]["protection"]["suspects"]
+    assert (suspect["name"], suspect["repair"]["lost"]) == ("defect", 0) and "Before any repair" in first["lead"]["headline"]
 
-    assert "needs 59 such test images" in ask("confirm photos-model --recall 95%")["lead"]["headline"]
+    assert "needs 63 such test images" in ask("confirm photos-model --recall 95%")["lead"]["headline"]
     former = ask("confirm photos-model --protect none --lose 40%")["faster"]["best"]["worst_class"]
     assert former["name"] == "defect" and former["lost"] > 8
     assert "all classes are unprotected" in run("deploy photos-model").stderr
@@ -74,9 +76,15 @@ def test_a_class_that_students_cannot_see_is_left_to_the_model(tmp_path, monkeyp
     assert "loses much of a class" in run("deploy photos-model-smaller", fails=True).stderr
     deployed = ask("deploy photos-model --drop-in fast.onnx")
     assert (deployed["build"], deployed["model"], deployed["lose"]) == (first["build"], "model.onnx", 0.1)
-    assert deployed["protection"]["unprotected"] == ["washer"]
+    assert deployed["protection"]["unprotected"] == []
 
     truth = [file.parent.name for file in fresh]
     pictures = np.float32([Image.open(file) for file in fresh]).transpose(0, 3, 1, 2) / 255
-    assert [NAMES[best] for best in onnxruntime.InferenceSession("fast.onnx").run(None, {"x": pictures})[0].argmax(1)] == truth
-    assert [one.name for one in served(lambda host: host.classify(fresh))] == truth
+    fast, plain = (onnxruntime.InferenceSession(file).run(None, {"x": pictures})[0] for file in ("fast.onnx", "model.onnx"))
+    hosted = served(lambda host: host.classify(fresh))
+    assert [NAMES[best] for best in fast.argmax(1)] == [one.name for one in hosted] == truth
+
+    # The students answer the nuts, on the model's scale.
+    fast, plain = (1 / np.exp(logits - logits.max(1, keepdims=True)).sum(1) for logits in (fast, plain))
+    for confidences in (fast, [one.confidence for one in hosted]):
+        np.testing.assert_allclose(*(np.quantile(side, [0.2, 0.4, 0.6]) for side in (confidences, plain)), atol=0.02)

@@ -10,6 +10,9 @@ const LISTED_MAX: usize = 10;
 
 pub const PROBABILITIES: &str = "The proof covers answers, not probabilities; if your code has a cut-off for those, give it to `imgcalc find` as `--threshold`.";
 
+const RELEASED_RULE: &str = "This test follows the rule of version 0.4.0, which can overlook a lost class, so all classes that `--protect` does not name are unprotected. \
+                             Run the same `imgcalc find` again to test anew; it trains nothing.";
+
 /// What a check that holds has proved, to follow "it".
 pub fn proved(check: &ClassCheck) -> String {
     let each: Vec<String> = check
@@ -20,23 +23,58 @@ pub fn proved(check: &ClassCheck) -> String {
     format!("keeps at least {}", each.join(", and "))
 }
 
-/// The counts of the named classes, and of the one that loses most.
+/// The counts of the named classes, and of the one that loses most. If none loses an image, those of the pooled classes too.
 pub fn measured(check: &ClassCheck) -> String {
     let named = check
         .proofs
         .iter()
-        .skip(1)
+        .skip(usize::from(check.worst.is_some()))
         .filter(|own| Some(*own) != check.worst.as_ref());
     let mut sentences: Vec<String> = named.map(|own| format!("It kept {}.", kept(own))).collect();
-    sentences.push(
+    sentences.extend(
         check
             .worst
-            .as_ref()
-            .map_or("No class lost an image.".into(), |own| {
-                format!("In the class that lost most, it kept {}.", kept(own))
-            }),
+            .iter()
+            .map(|worst| format!("In the class that lost most, it kept {}.", kept(worst))),
     );
     sentences.join(" ")
+}
+
+/// What was missed before any repair, and what has become of that. `None` if no class is a suspect.
+pub fn suspects(protection: Option<&Protection>) -> Option<String> {
+    let suspects = protection
+        .map(Protection::suspects)
+        .filter(|suspects| !suspects.is_empty())?;
+    let missed = suspects.iter().map(|suspect| {
+        format!(
+            "{:.0} of the {} images of {}",
+            suspect.missed,
+            grouped(suspect.images.into()),
+            quoted(&suspect.name)
+        )
+    });
+    let mut text = format!("Before any repair, the fastest choice missed {}.", listed(missed));
+    let repairs: Vec<String> = suspects
+        .iter()
+        .flat_map(|suspect| &suspect.repair)
+        .map(|repair| format!("{}, which proves {}", kept(repair), limit(repair.recall)))
+        .collect();
+    if !repairs.is_empty() {
+        text += &format!(
+            " On images that did not suggest its repair, the result kept {}.",
+            listed(repairs.into_iter())
+        );
+    }
+    if let Some((name, [found, needed])) = suspects
+        .iter()
+        .find_map(|suspect| Some((&suspect.name, suspect.shortage?)))
+    {
+        text += &format!(
+            " Proving a repair takes at least {needed} independent test images of {}, and there are {found}.",
+            quoted(name)
+        );
+    }
+    Some(text)
 }
 
 /// Why a candidate does not hold, to follow a subject.
@@ -49,7 +87,7 @@ pub(super) fn objection(own: &Recall) -> String {
 }
 
 /// `None` if students may give every answer.
-pub(super) fn deferred(answers: &[Vec<String>]) -> Option<String> {
+pub fn deferred(answers: &[Vec<String>]) -> Option<String> {
     let each = answers.iter().map(|classes| {
         if classes.is_empty() {
             "nothing".into()
@@ -106,14 +144,18 @@ pub(super) fn lacking(protection: Option<&Protection>, images: u32) -> Option<St
     (!lacking.is_empty()).then(|| format!("{sentences}Add images, with a `--limit` that takes them all; or lower `--recall`; or allow a class to be lost with `--protect none`."))
 }
 
-/// A warning; `None` if all classes have enough images.
+/// A warning; `None` if the recall of each class is proved.
 pub fn unprotected(protection: Option<&Protection>) -> Option<String> {
-    let own = protection.filter(|own| own.lacking.is_empty() && !own.unprotected.is_empty())?;
-    Some(format!(
-        "These classes are unprotected, because the model gives each to fewer than {} independent test images: {}.",
-        own.images_min,
-        listed(own.unprotected.iter().map(|name| quoted(name)))
-    ))
+    let protection = protection.filter(|protection| protection.lacking.is_empty())?;
+    if protection.suspects.is_none() {
+        return Some(RELEASED_RULE.into());
+    }
+    (!protection.unprotected.is_empty()).then(|| {
+        format!(
+            "These classes are unprotected, because the test does not prove a recall for each of them: {}. `--protect` demands that proof.",
+            listed(protection.unprotected.iter().map(|name| quoted(name)))
+        )
+    })
 }
 
 fn answers(scope: &Scope) -> String {
@@ -164,6 +206,7 @@ mod tests {
             unprotected: (0..12).map(|class| format!("c\u{1b}{class}")).collect(),
             protected: Vec::new(),
             lacking: Vec::new(),
+            suspects: Some(Vec::new()),
         };
         let warning = unprotected(Some(&protection)).unwrap();
         assert!(

@@ -200,6 +200,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
                 )
             }),
     );
+    lines.extend(classes::suspects(found.protection.as_ref()));
     lines.extend(best.classes.iter().map(classes::measured));
     lines.extend(classes::deferred(&best.deferred));
     lines.extend(classes::watched(&best.watched));
@@ -275,7 +276,12 @@ fn nothing_pays(found: &Speedup) -> String {
             units::time(found.model_us)
         );
     }
-    let of_classes = classes::lacking(found.protection.as_ref(), found.images).or_else(|| obstacle(found));
+    let of_classes = classes::lacking(found.protection.as_ref(), found.images).or_else(|| {
+        let reasons = classes::suspects(found.protection.as_ref())
+            .into_iter()
+            .chain(obstacle(found));
+        reasons.reduce(|first, second| format!("{first} {second}"))
+    });
     if let Some(why) = of_classes {
         return format!(
             "Keep your model as it is: nothing faster was shown to keep its classes. {why} The model takes {} an image.",

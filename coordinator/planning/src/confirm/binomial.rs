@@ -11,6 +11,20 @@ pub fn interval(count: f64, all: f64) -> [f64; 2] {
     ]
 }
 
+/// The standard deviations of a one-sided bound that is wrong with this probability.
+pub(crate) fn z_of(risk: f64) -> f64 {
+    let mut range = [0.0, 8.0];
+    for _ in 0..40 {
+        let middle = f64::midpoint(range[0], range[1]);
+        range[usize::from(risk_of(middle) < risk)] = middle;
+    }
+    range[1]
+}
+
+fn risk_of(z: f64) -> f64 {
+    libm::erfc(z / std::f64::consts::SQRT_2) / 2.0
+}
+
 /// The largest share that `count` of `all` do not rule out, at `z` standard deviations. Fractions are rounded cautiously.
 pub(crate) fn upper(count: f64, all: f64, z: f64) -> f64 {
     let count = count.ceil();
@@ -18,7 +32,7 @@ pub(crate) fn upper(count: f64, all: f64, z: f64) -> f64 {
     if count >= all {
         return 1.0;
     }
-    let risk = libm::erfc(z / std::f64::consts::SQRT_2) / 2.0;
+    let risk = risk_of(z);
     let mut range = [count / all, 1.0];
     for _ in 0..40 {
         let middle = f64::midpoint(range[0], range[1]);

@@ -1,5 +1,6 @@
 //! Images of one group, such as a patient, tend to be lost together. They then prove less than as many independent ones.
 
+use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::task::{Answers, Bits};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,21 +23,26 @@ impl Clustering {
         // For each group, its share of the error and its weight.
         let mut totals: BTreeMap<u32, [f64; 2]> = BTreeMap::new();
         let mut independent = 0.0;
+        let mut of_divided = 0.0;
         for &size in sizes {
             let run = differences.split_off(..size as usize).unwrap_or_default();
             let weight = 1.0 / f64::from(size);
             let mean = weight * run.iter().sum::<f64>();
             for (difference, &group) in run.iter().zip(&mut groups) {
                 let error = weight * (difference - mean);
-                let total = totals.entry(group).or_default();
-                *total = [total[0] + error, total[1] + weight];
+                if group == DIVIDED_GROUP {
+                    of_divided += error * error;
+                } else {
+                    let total = totals.entry(group).or_default();
+                    *total = [total[0] + error, total[1] + weight];
+                }
                 independent += error * error;
             }
         }
         let sum = |of: &dyn Fn(&[f64; 2]) -> f64| totals.values().map(of).sum::<f64>();
         let whole = sum(&|[_, weight]| *weight);
         // The jackknife. A large group pulls the mean towards itself, which hides a part of its error.
-        let together = sum(&|[error, weight]| (error / (1.0 - weight / whole)).powi(2));
+        let together = of_divided + sum(&|[error, weight]| (error / (1.0 - weight / whole)).powi(2));
         Clustering {
             effect: if independent > 0.0 {
                 (together / independent).max(1.0)

@@ -5,6 +5,7 @@
 //! variable", 2005). The added unit stands for the rare large losses that a sample can miss. For losses of 0 or 1 this is the
 //! bound of Clopper and Pearson. The quantile comes from three cumulants, by the expansion of Cornish and Fisher.
 
+use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::detection::Ranked;
 use imgcalc_shared::task::Answers;
 use std::collections::BTreeMap;
@@ -94,12 +95,13 @@ pub fn interval(losses: &[f64]) -> [f64; 2] {
     })
 }
 
-/// The images of each independent unit. Without groups, each image is one.
+/// The images of each independent unit. Without groups, and in a divided group, each image is one.
 fn units(images: usize, groups: &[u32]) -> Vec<Vec<usize>> {
-    let mut units: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+    let mut units: BTreeMap<(u32, usize), Vec<usize>> = BTreeMap::new();
     for image in 0..images {
+        let group = groups.get(image).copied().unwrap_or(DIVIDED_GROUP);
         units
-            .entry(groups.get(image).copied().unwrap_or(image as u32))
+            .entry((group, if group == DIVIDED_GROUP { image } else { 0 }))
             .or_default()
             .push(image);
     }

@@ -9,11 +9,13 @@
 //! | mAP | percentiles of a paired bootstrap over the images; the margin of two classifiers that always agree is added in quadrature |
 //! | groups of images | the counts divided by the design effect, and Student's t over the groups |
 //! | near-duplicates | the same, but never narrower than the bounds from one image of each group |
+//! | a group that is divided among the splits | its images are a random sample of it, and count singly; the bounds are never narrower than those of the other groups |
 //! | several seeds | the counts of all seeds, divided by their design effect; the margin of Student's t over the seeds is added in quadrature |
 
 use super::groups::{Clustering, firsts, only};
 use super::mean::Losses;
 use super::{Confirm, binomial};
+use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::detection::GUESSED_MAP;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::Answers;
@@ -59,7 +61,8 @@ pub struct Paired {
     /// Whether it allows for counts being whole numbers, which matters if the nets seldom disagree.
     is_corrected: bool,
     clustering: Option<Clustering>,
-    /// The same comparison on one image of each group. Without any changes, a design effect cannot show that images are copies.
+    /// The same comparison on one image of each group, or on the undivided groups. Without any changes, a
+    /// design effect cannot show that images are copies.
     of_groups: Option<Box<Paired>>,
 }
 
@@ -148,14 +151,24 @@ impl Confirm {
         if let Some(size) = self.terms.and_then(|terms| terms.group_size) {
             paired.clustering = Some(Clustering::of_copies(self.images.total(), size));
         }
-        if self.groups_count_once() && !groups.is_empty() {
-            let places = firsts(groups);
+        if self.groups_count_once() && !groups.is_empty() || groups.contains(&DIVIDED_GROUP) {
+            let (places, groups): (Vec<usize>, Vec<u32>) = if self.groups_count_once() {
+                (firsts(groups), Vec::new())
+            } else {
+                let whole = groups
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, group)| **group != DIVIDED_GROUP);
+                whole.unzip()
+            };
             let thinned = |seeds: &[&Answers]| -> Option<Vec<Answers>> {
                 seeds.iter().map(|one| only(one, &places)).collect()
             };
-            if let [Some(own), Some(reference)] = &[own, reference].map(thinned) {
+            if let [Some(own), Some(reference)] = &[own, reference].map(thinned)
+                && !places.is_empty()
+            {
                 let [own, reference] = [own, reference].map(|seeds| seeds.iter().collect::<Vec<_>>());
-                paired.of_groups = Some(of(&own, &reference, places.len() as u32, &[]).into());
+                paired.of_groups = Some(of(&own, &reference, places.len() as u32, &groups).into());
             }
         }
         paired
@@ -249,7 +262,12 @@ impl Paired {
 
     /// The most that it loses, with 95 % certainty, if it was picked from this many finalists after their test.
     pub fn loss_proved(&self, finalists: usize) -> f64 {
-        (-self.bounds_at(shared_z(finalists), 1.0)[0]).max(0.0)
+        self.loss_at(shared_z(finalists))
+    }
+
+    /// The most that it loses, at `z` standard deviations.
+    pub(crate) fn loss_at(&self, z: f64) -> f64 {
+        (-self.bounds_at(z, 1.0)[0]).max(0.0)
     }
 
     /// How many images would put a bound on the far side of `-lose` in four of five comparisons, if the difference

@@ -1,25 +1,19 @@
-//! The one rule that keeps a mean from hiding a class. It serves students, variants of the model, formats and ordinary files.
+//! Counts and bounds what a model's classes lose. [`super::guard`] decides with these.
 //!
-//! *Recall* is the share of the model's answers of a class that stay, so it needs no labels.
-//!
-//! | part | classes | a candidate passes if |
-//! |---|---|---|
-//! | proof | all but the commonest, pooled; and each one that the user names | the exact bound shows the recall |
-//! | guard | the rare ones, pooled | the same, or it loses none of their images |
-//! | guard | each one | the same, or it loses under three images, or at most half of what is allowed |
-//!
-//! A candidate must pass all proofs and the test of its overall loss, so they need no correction for their number (an
-//! intersection-union test). The guard only rejects, and claims nothing.
+//! *Recall* is the share of the model's answers of a class that stay, so it needs no labels. It is always tested for all classes but
+//! the commonest, pooled, and for each one that the user names. A candidate must pass all these tests and that of its overall loss, so
+//! they need no correction for their number (an intersection-union test).
 
-use std::cmp::Reverse;
+mod screening;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::model::{Answer, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Clustering, firsts};
 use super::model::ModelSetup;
-use super::paired::Z;
 use super::{Confirm, binomial};
 
 /// The default recall, and the least to which a large `lose` lowers it.
@@ -27,20 +21,36 @@ const RECALL: f64 = 0.8;
 const RECALL_MIN: f64 = 0.5;
 /// A class is rare if it has at most this share of the images of an average one.
 const RARE: f64 = 0.2;
-/// Among many classes, some lose fewer images than this by chance.
-const LOST_MIN: f64 = 3.0;
+/// The chance that any claim of a proof is wrong.
+pub(crate) const RISK: f64 = 0.05;
 
 /// What the test images allow to be said about the classes. The field names here are part of the public interface.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Protection {
-    /// The images that a class needs to count as protected.
+    /// The fewest images that can prove a recall.
     pub images_min: u32,
-    /// The names of those that have fewer, the commonest first.
+    /// The names of the classes that occur, and whose recall is not proved, the commonest first.
     pub unprotected: Vec<String>,
-    /// The numbers of the others, each with its recall.
+    /// The numbers of those whose recall is proved, each with its recall.
     pub protected: Vec<(u16, f64)>,
     /// The proofs that have too few images. If there are any, nothing holds.
     pub lacking: Vec<Recall>,
+    /// `None` in a confirmation from before version 0.5.0, whose `protected` classes only have enough images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspects: Option<Vec<Suspect>>,
+}
+
+/// A class that a candidate within the limits was seen to lose.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Suspect {
+    pub name: String,
+    /// All its images that were compared, and those that were lost before any repair.
+    pub images: u32,
+    pub missed: f64,
+    /// The chosen students on the images that did not suggest their repair; `None` without students.
+    pub repair: Option<Recall>,
+    /// The number of those images and the least that a proof takes, if they are too few.
+    pub shortage: Option<[u32; 2]>,
 }
 
 /// What one candidate does to the classes.
@@ -52,6 +62,9 @@ pub struct ClassCheck {
     pub worst: Option<Recall>,
     /// The class for which the guard rejects the candidate.
     pub endangered: Option<Recall>,
+    /// What is proved for this very candidate. `None` before version 0.5.0.
+    #[serde(skip)]
+    pub protection: Option<Protection>,
 }
 
 /// What one class, or several together, lose on the test images.
@@ -87,7 +100,14 @@ pub(crate) struct Loss {
 }
 
 /// The rule for the model's answers to some images.
+#[derive(Clone)]
 pub(crate) struct ClassRule {
+    /// The limit on the overall loss.
+    pub(super) lose: f64,
+    /// That for which [`Recall::images_needed`] is given.
+    pub(super) risk: f64,
+    /// Whether it belongs to a confirmation from before version 0.5.0.
+    pub(crate) is_released: bool,
     /// By number, also those without images.
     classes: Vec<Pool>,
     proofs: Vec<Pool>,
@@ -102,6 +122,7 @@ pub(crate) struct ClassRule {
 /// The classes that a user has named, their recall, and that of the others.
 pub(crate) struct Recalls<'a> {
     protect: &'a [u16],
+    lose: f64,
     named: f64,
     usual: f64,
 }
@@ -122,6 +143,11 @@ impl Confirm {
         self.terms.is_some_and(|terms| terms.protects_classes)
     }
 
+    /// See [`super::Reference::proves_repairs`].
+    pub fn proves_repairs(&self) -> bool {
+        self.terms.is_some_and(|terms| terms.proves_repairs)
+    }
+
     /// The recall of the classes that the user has named.
     pub fn named_recall(&self) -> f64 {
         self.recall.unwrap_or(RECALL)
@@ -134,6 +160,7 @@ impl<'a> Recalls<'a> {
         let asked = recall.filter(|_| protect.is_empty());
         Recalls {
             protect,
+            lose,
             named: recall.unwrap_or(RECALL),
             usual: asked.unwrap_or((1.0 - 2.0 * lose).clamp(RECALL_MIN, RECALL)),
         }
@@ -142,7 +169,18 @@ impl<'a> Recalls<'a> {
 
 /// The independent images that prove a recall with 95 % certainty, if none is lost.
 pub fn images_needed(recall: f64) -> u32 {
-    (libm::log(0.05) / libm::log(recall)).ceil() as u32
+    images_at_risk(recall, RISK)
+}
+
+pub(super) fn images_at_risk(recall: f64, risk: f64) -> u32 {
+    (libm::log(risk) / libm::log(recall)).ceil() as u32
+}
+
+impl Protection {
+    /// The one that has lost the largest share comes first.
+    pub fn suspects(&self) -> &[Suspect] {
+        self.suspects.as_deref().unwrap_or_default()
+    }
 }
 
 impl ClassCheck {
@@ -152,9 +190,7 @@ impl ClassCheck {
 
     /// Whether a class was measured below its recall, and does not just lack the images to show it.
     pub fn loses_a_class(&self) -> bool {
-        self.endangered
-            .iter()
-            .any(|own| own.lost > (1.0 - own.recall) * f64::from(own.images))
+        self.endangered.iter().any(Recall::is_missed)
     }
 
     /// The classes that keep the candidate from holding.
@@ -166,7 +202,12 @@ impl ClassCheck {
 }
 
 impl Recall {
-    fn is_kept(&self) -> bool {
+    /// Whether the count itself is below the recall.
+    pub(crate) fn is_missed(&self) -> bool {
+        self.lost > (1.0 - self.recall) * f64::from(self.images)
+    }
+
+    pub(super) fn is_kept(&self) -> bool {
         self.holds || self.lost.round() == 0.0
     }
 }
@@ -216,7 +257,7 @@ impl ClassRule {
         groups: &[u32],
     ) -> Option<ClassRule> {
         let recalls = Recalls::new(request.lose, &request.protect, request.recall);
-        let rule = || ClassRule::with(setup, &recalls, had, groups, request.groups_count_once());
+        let rule = || ClassRule::with(setup, &recalls, had, groups, Some(request));
         request.protects_classes().then(rule)
     }
 
@@ -225,8 +266,9 @@ impl ClassRule {
         request: &Recalls,
         had: &[&[u16]],
         groups: &[u32],
-        groups_count_once: bool,
+        confirmation: Option<&Confirm>,
     ) -> ClassRule {
+        let is_released = confirmation.is_some_and(|confirmation| !confirmation.proves_repairs());
         let usual = request.usual;
         let last = had
             .iter()
@@ -275,7 +317,10 @@ impl ClassRule {
             .protect
             .iter()
             .map(|&class| classes[usize::from(class)].clone());
-        let mean = classes.iter().map(|own| own.images.len()).sum::<usize>() as f64 / classes.len() as f64;
+        let counted = classes
+            .iter()
+            .filter(|pool| is_released || !pool.images.is_empty());
+        let mean = classes.iter().map(|own| own.images.len()).sum::<usize>() as f64 / counted.count() as f64;
         let is_rare = |own: &&Pool| own.images.len() as f64 <= RARE * mean && own.recall >= usual;
         let mut detected = setup.model.detected.clone();
         if setup.model.kind == Kind::Torchvision && detected.is_empty() && count(&0) == 0 {
@@ -288,28 +333,10 @@ impl ClassRule {
             classes,
             detected,
             groups: groups.into(),
-            groups_count_once,
-        }
-    }
-
-    pub(crate) fn protection(&self) -> Protection {
-        let mut protected = Vec::new();
-        let mut unprotected = Vec::new();
-        for (class, pool) in (0..=u16::MAX).zip(&self.classes) {
-            if self.measured(pool, &[], Z).holds {
-                protected.push((class, pool.recall));
-            } else if let Scope::Class(name) = &pool.scope
-                && (self.detected.is_empty() || self.detected.contains(&class))
-            {
-                unprotected.push((pool.images.len(), name.clone()));
-            }
-        }
-        unprotected.sort_by_key(|(images, _)| Reverse(*images));
-        Protection {
-            images_min: images_needed(self.rare.recall),
-            unprotected: unprotected.into_iter().map(|(_, name)| name).collect(),
-            protected,
-            lacking: self.proofs(&[], Z).filter(|own| !own.holds).collect(),
+            groups_count_once: confirmation.is_some_and(Confirm::groups_count_once),
+            lose: request.lose,
+            risk: RISK,
+            is_released,
         }
     }
 
@@ -318,78 +345,108 @@ impl ClassRule {
         self.proofs.iter().map(move |pool| self.measured(pool, losses, z))
     }
 
-    /// The classes for which the guard rejects these losses.
-    pub(crate) fn endangered(&self, losses: &[Loss]) -> BTreeSet<u16> {
-        let rare = self.measured(&self.rare, losses, Z);
-        let is_endangered = |&(class, lost): &(u16, f64)| {
-            let own = &self.classes[usize::from(class)];
-            let is_much = 2.0 * lost > (1.0 - own.recall) * own.images.len() as f64 + 1e-9;
-            // A named class has to pass its proof, so its first loss on the images for choosing is a warning.
-            !rare.is_kept() && self.rare.classes.contains(&class)
-                || is_much
-                    && (self.is_named(class) || lost >= LOST_MIN)
-                    && !self.measured(own, losses, Z).holds
-        };
-        by_class(losses)
-            .into_iter()
-            .filter(is_endangered)
-            .map(|(class, _)| class)
-            .collect()
-    }
-
-    /// Whether each endangered class was counted within its recall, and is not named.
-    pub(crate) fn only_guard_objects(&self, losses: &[Loss]) -> bool {
-        self.endangered(losses).into_iter().all(|class| {
-            !self.is_named(class) && self.kept_share(class, losses) >= self.classes[usize::from(class)].recall
-        })
-    }
-
-    pub(crate) fn kept_share(&self, class: u16, losses: &[Loss]) -> f64 {
-        let lost: f64 = losses
-            .iter()
-            .filter(|loss| loss.class == class)
-            .map(|loss| loss.share)
-            .sum();
-        1.0 - lost / self.classes[usize::from(class)].images.len() as f64
-    }
-
-    fn is_named(&self, class: u16) -> bool {
+    pub(super) fn is_named(&self, class: u16) -> bool {
         self.proofs[1..]
             .iter()
             .any(|named| named.classes.contains(&class))
     }
 
-    /// The classes that lose more than is allowed, and not just by an image or two.
-    pub(crate) fn fragile(&self, losses: &[Loss]) -> Vec<u16> {
-        let is_fragile = |&(class, lost): &(u16, f64)| {
-            let own = &self.classes[usize::from(class)];
-            lost >= LOST_MIN && lost > (1.0 - own.recall) * own.images.len() as f64
-        };
-        by_class(losses)
-            .into_iter()
-            .filter(is_fragile)
+    /// The same rule for some of its images, with tests at this risk.
+    pub(crate) fn only(&self, risk: f64, is_counted: impl Fn(usize) -> bool) -> ClassRule {
+        let mut rule = ClassRule { risk, ..self.clone() };
+        for pool in rule.classes.iter_mut().chain(&mut rule.proofs) {
+            pool.images.retain(|(image, _)| is_counted(*image));
+        }
+        rule
+    }
+
+    pub(super) fn z(&self) -> f64 {
+        binomial::z_of(self.risk)
+    }
+
+    /// The classes that the model gives to any image.
+    pub(crate) fn occurring(&self) -> impl Iterator<Item = u16> {
+        let numbered = (0..=u16::MAX).zip(&self.classes);
+        numbered
+            .filter(|(_, pool)| !pool.images.is_empty())
             .map(|(class, _)| class)
-            .collect()
     }
 
-    /// Whether a class passes the stricter guard of the rare ones.
-    pub(crate) fn keeps(&self, class: u16, losses: &[Loss]) -> bool {
-        self.measured(&self.classes[usize::from(class)], losses, Z)
-            .is_kept()
+    pub(crate) fn images_of(&self, class: u16) -> impl ExactSizeIterator<Item = usize> {
+        let images = self
+            .classes
+            .get(usize::from(class))
+            .map_or(&[][..], |pool| &pool.images);
+        images.iter().map(|(image, _)| *image)
     }
 
-    pub(crate) fn check(&self, losses: &[Loss], z: f64) -> ClassCheck {
+    /// A key that images share if they are not independent.
+    pub(super) fn unit_of(&self, image: usize) -> (u32, usize) {
+        let group = self.groups.get(image).copied().unwrap_or(DIVIDED_GROUP);
+        (group, if group == DIVIDED_GROUP { image } else { 0 })
+    }
+
+    /// The lost images of a class, and all its images. Near-duplicates count as one.
+    pub(super) fn counts(&self, class: u16, losses: &[Loss]) -> [f64; 2] {
+        let losses = losses.iter().filter(|loss| loss.class == class);
+        if !self.groups_count_once {
+            return [
+                losses.map(|loss| loss.share).sum(),
+                self.images_of(class).len() as f64,
+            ];
+        }
+        let mut copies: BTreeMap<_, f64> = BTreeMap::new();
+        for image in self.images_of(class) {
+            *copies.entry(self.unit_of(image)).or_default() += 1.0;
+        }
+        let shares = losses.filter_map(|loss| Some(loss.share / copies.get(&self.unit_of(loss.image))?));
+        [shares.sum(), copies.len() as f64]
+    }
+
+    /// Whether one of [`ClassRule::proofs`] is about this class alone.
+    pub(super) fn has_own_proof(&self, class: u16) -> bool {
+        let pooled = self
+            .occurring()
+            .filter(|class| self.proofs[0].classes.contains(class));
+        self.is_named(class) || pooled.eq([class])
+    }
+
+    pub(super) fn recall_of(&self, class: u16) -> f64 {
+        self.classes
+            .get(usize::from(class))
+            .map_or(self.usual_recall(), |pool| pool.recall)
+    }
+
+    pub(super) fn usual_recall(&self) -> f64 {
+        self.proofs[0].recall
+    }
+
+    pub(super) fn of_class(&self, class: u16, losses: &[Loss], z: f64) -> Recall {
+        // A detector without names has no known number of classes, so other images may show further ones.
+        let absent = Pool::joined(
+            Scope::Class(class.to_string()),
+            self.usual_recall(),
+            std::iter::empty(),
+        );
+        self.measured(self.classes.get(usize::from(class)).unwrap_or(&absent), losses, z)
+    }
+
+    /// `endangered` are the classes for which these losses are rejected.
+    pub(super) fn check(&self, losses: &[Loss], z: f64, endangered: &BTreeSet<u16>) -> ClassCheck {
         let lost = by_class(losses);
-        let pool = |class: &u16| &self.classes[usize::from(*class)];
-        let share = |class: &u16| lost[class] / pool(class).images.len() as f64;
-        let worst = |among: BTreeSet<u16>| {
+        let share = |class: &u16| {
+            lost.get(class)
+                .map_or(0.0, |lost| lost / self.images_of(*class).len() as f64)
+        };
+        let worst = |among: &BTreeSet<u16>| {
             let class = among.iter().max_by(|a, b| share(a).total_cmp(&share(b)))?;
-            Some(self.measured(pool(class), losses, z))
+            Some(self.of_class(*class, losses, z))
         };
         ClassCheck {
             proofs: self.proofs(losses, z).collect(),
-            worst: worst(lost.keys().copied().collect()),
-            endangered: worst(self.endangered(losses)),
+            worst: worst(&lost.keys().copied().collect()),
+            endangered: worst(endangered),
+            protection: None,
         }
     }
 
@@ -428,12 +485,12 @@ impl ClassRule {
             lost,
             recall: pool.recall,
             holds: bound < 1.0 - pool.recall,
-            images_needed: images_needed(pool.recall),
+            images_needed: images_at_risk(pool.recall, self.risk),
         }
     }
 }
 
-fn by_class(losses: &[Loss]) -> BTreeMap<u16, f64> {
+pub(super) fn by_class(losses: &[Loss]) -> BTreeMap<u16, f64> {
     let mut sums = BTreeMap::new();
     for loss in losses {
         *sums.entry(loss.class).or_default() += loss.share;

@@ -5,7 +5,7 @@ use imgcalc_shared::format::Format;
 use imgcalc_shared::predict::{Course, Gate, Learned, Stage};
 use imgcalc_shared::task::{Backbone, Input, Lesson, Lessons, Start, TaskId, TrainTask};
 
-use super::proof::Trials;
+use super::guesses::Guesses;
 use super::{Job, Next};
 use crate::confirm::faster::Student;
 use crate::confirm::faster::recipe::{self, BATCH};
@@ -48,6 +48,8 @@ impl Taught<'_> {
             format: self.format,
             threshold: confidences.get(at).copied().unwrap_or(1.0),
             deferred: Vec::new(),
+            calibration: Default::default(),
+            sampling: None,
         }
     }
 }
@@ -75,8 +77,8 @@ impl<'a> Job<'a> {
                 if task.lessons.as_ref()?.validation != validation.lessons {
                     return None;
                 }
-                let model_share =
-                    Trials::new(self, validation.classes.iter().zip(&learned.guesses)).hoped_share();
+                let model_share = Guesses::new(self, validation.classes.iter().zip(&learned.guesses))
+                    .hoped_share(self.limits.lose);
                 let student_seconds = self.decoding_seconds() + learned.net_seconds;
                 let seconds = student_seconds + model_share * self.model_seconds();
                 Some(Taught {

@@ -1,49 +1,59 @@
-//! What a fresh random sample of a folder proves about a student.
-//!
-//! A lower threshold only adds changes, so the thresholds are tested in a fixed order, and need no correction. The overall limit is
-//! tested on the first sample alone. Further ones are drawn until each recall has enough images, whatever the student says about those.
-//! The guard then only takes answers away from the student, so all bounds stay valid.
+//! What fresh random samples of a folder prove about a student. [`guard`] decides; this gathers its images from a table's rounds.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
-use imgcalc_shared::package::Students;
-use imgcalc_shared::predict::{Gate, Guess, Round, Spent, Stage};
+use imgcalc_shared::model::Calibration;
+use imgcalc_shared::predict::{Findings, Gate, Guess, Round, Sampling, Spent, Stage};
 use serde::Serialize;
 
 use super::Job;
-use crate::confirm::binomial;
+use super::guesses::{Guesses, NEVER, Samples, rule};
+use crate::confirm::binomial::z_of;
+use crate::confirm::guard::{Images, Risks, Trial, guard};
 use crate::confirm::paired::Z;
-use crate::confirm::recall::{ClassCheck, ClassRule, Loss, Protection, Recalls, Scope};
+use crate::confirm::recall::{ClassCheck, Protection, RISK, Scope, Suspect};
 
-/// Above every confidence.
-const NEVER: f32 = 2.0;
 /// A recall gets so many times the images that prove it without a loss. It may then lose two.
 const SPARE: f64 = 2.1;
-/// A proof allows about these shares of the overall limit, and of a class's, to be measured.
-const HOPED: f64 = 0.7;
-const HOPED_OF_CLASS: f64 = 0.5;
-/// The guard tries so many thresholds above the proved one.
-const GUARD_STEPS: usize = 24;
-/// An audit raises its alarm at this many standard deviations, which chance reaches once in 30,000 times.
-const Z_ALARM: f64 = 4.0;
+/// With fewer images of a class, a student that cannot see it may raise no suspicion.
+const CHECKED_MIN: usize = 3;
 
 /// The serialised field names are part of the public interface.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Proof {
-    /// The images of its samples, and those among them whose answers the student would have changed.
+    /// The images of its samples, and those among them whose answers the student would have changed, with and without a repair.
     pub images: u64,
     pub changed: u64,
+    pub changed_before_repair: u64,
     /// The share of them that it would have left to the model.
     pub model_share: f64,
     /// Both are `None` unless classes are protected.
     pub protection: Option<Protection>,
     pub classes: Option<ClassCheck>,
+    /// The names of the classes in each answer that the student leaves to the model.
+    pub deferred: Vec<Vec<String>>,
+    /// Whether the student's confidences are on the model's scale.
+    pub is_calibrated: bool,
     #[serde(skip)]
     pub(super) gate: Gate,
     #[serde(skip)]
     pub(super) student_seconds: f64,
     #[serde(skip)]
+    pub(super) needs: Needs,
+    /// Whether version 0.4.0 has let the student answer, although these samples show a lost class or too many changes.
+    #[serde(skip)]
+    pub(super) is_refuted: bool,
+}
+
+/// The reasons to draw further images.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Needs {
     pub(super) lacking: Option<Rare>,
+    /// Whether there is only the first sample, and it hardly has some class that the model has given.
+    pub(super) has_unchecked_class: bool,
+    /// If a repair still lacks images: about how many, and the share that it is expected to leave to the model.
+    pub(super) repair: Option<(u64, f64)>,
 }
 
 /// A recall that some images are too few for.
@@ -56,13 +66,6 @@ pub(super) struct Rare {
     pub(super) sample: u64,
     /// Whether it holds already if no image is lost.
     pub(super) can_hold: bool,
-}
-
-/// Images with the model's classes and a student's guess.
-pub(super) struct Trials<'a> {
-    lose: f64,
-    images: Vec<(&'a [u16], &'a Guess)>,
-    rule: Option<ClassRule>,
 }
 
 impl Rare {
@@ -79,16 +82,11 @@ impl Rare {
     }
 }
 
-fn rule(job: &Job, classes: &[&[u16]]) -> Option<ClassRule> {
-    let limits = job.limits;
-    let recalls = Recalls::new(limits.lose, limits.protect.as_deref()?, limits.recall);
-    Some(ClassRule::with(job.setup, &recalls, classes, &[], false))
-}
-
 /// The recall that needs the largest sample, if the model's classes on these random images are too few for any.
 pub(super) fn rarest(job: &Job, classes: &[&[u16]]) -> Option<Rare> {
-    let rule = rule(job, classes)?;
-    let lacking = rule.proofs(&[], Z).filter_map(|own| {
+    let risk = Risks::of_thresholds(1, true).walk[0];
+    let rule = rule(job, classes)?.only(risk, |_| true);
+    let lacking = rule.proofs(&[], z_of(risk)).filter_map(|own| {
         let wanted = SPARE * f64::from(own.images_needed);
         (f64::from(own.images) < wanted).then(|| Rare {
             sample: (wanted * classes.len() as f64 / f64::from(own.images).max(0.5)) as u64,
@@ -101,231 +99,256 @@ pub(super) fn rarest(job: &Job, classes: &[&[u16]]) -> Option<Rare> {
     lacking.max_by_key(|rare| (!rare.can_hold, rare.sample))
 }
 
-impl<'a> Trials<'a> {
-    pub(super) fn new(job: &Job, images: impl Iterator<Item = (&'a Vec<u16>, &'a Guess)>) -> Trials<'a> {
-        let images: Vec<_> = images.map(|(classes, guess)| (&classes[..], guess)).collect();
-        let classes: Vec<&[u16]> = images.iter().map(|(classes, _)| *classes).collect();
-        Trials {
-            lose: job.limits.lose,
-            rule: rule(job, &classes),
-            images,
-        }
+fn proved_gate(round: &Round) -> Option<&Gate> {
+    if let Stage::Prove(gate) = &round.stage {
+        Some(gate)
+    } else {
+        None
     }
+}
 
-    /// About the share of the images that a proof would leave to the model.
-    pub(super) fn hoped_share(&self) -> f64 {
-        let threshold = self.lowest(|changed| {
-            let losses = self.losses(changed);
-            let mut recalls = self.rule.iter().flat_map(|rule| rule.proofs(&losses, Z));
-            changed.len() as f64 <= HOPED * self.lose * self.images.len() as f64
-                && recalls.all(|own| own.lost <= HOPED_OF_CLASS * (1.0 - own.recall) * f64::from(own.images))
-        });
-        self.model_share(|guess| guess.confidence >= threshold)
+fn used_gate(round: &Round) -> Option<&Gate> {
+    if let Stage::Cascade(gate) = &round.stage {
+        Some(gate)
+    } else {
+        None
     }
+}
 
-    /// The places of the images whose answers change if the student answers these.
-    fn changed(&self, passes: impl Fn(&Guess) -> bool) -> Vec<usize> {
-        let is_changed =
-            |(_, (classes, guess)): &(usize, &(&[u16], &Guess))| guess.classes != *classes && passes(guess);
-        self.images
-            .iter()
-            .enumerate()
-            .filter(is_changed)
-            .map(|(at, _)| at)
-            .collect()
-    }
+fn guessed(findings: &Findings) -> impl Iterator<Item = (&Vec<u16>, &Guess)> {
+    findings.classes.iter().zip(&findings.guesses)
+}
 
-    fn losses(&self, changed: &[usize]) -> Vec<Loss> {
-        let of_image = |&at: &usize| Loss::between(at, self.images[at].0, &self.images[at].1.classes);
-        changed.iter().flat_map(of_image).collect()
-    }
+/// Version 0.4.0 recorded none, so its students count as sure of those images.
+fn guesses_for_errors(findings: &Findings) -> Vec<Guess> {
+    let mut guesses = findings.guesses_for_errors.clone();
+    let errors = findings.model.images.saturating_sub(findings.answered) as usize;
+    let unknown = Guess {
+        confidence: 1.0,
+        classes: Vec::new(),
+    };
+    guesses.resize(guesses.len().max(errors), unknown);
+    guesses
+}
 
-    fn model_share(&self, passes: impl Fn(&Guess) -> bool) -> f64 {
-        let left = self.images.iter().filter(|(_, guess)| !passes(guess)).count();
-        if self.images.is_empty() {
-            1.0
-        } else {
-            left as f64 / self.images.len() as f64
-        }
-    }
-
-    /// Their confidences, the highest first.
-    fn thresholds(&self) -> Vec<f32> {
-        let mut all: Vec<f32> = self.images.iter().map(|(_, guess)| guess.confidence).collect();
-        all.sort_by(|one, other| other.total_cmp(one));
-        all
-    }
-
-    /// The last threshold before the first whose changes do not hold.
-    fn lowest(&self, holds: impl Fn(&[usize]) -> bool) -> f32 {
-        let all = self.thresholds();
-        let count =
-            all.partition_point(|&threshold| holds(&self.changed(|guess| guess.confidence >= threshold)));
-        all[..count].last().copied().unwrap_or(NEVER)
-    }
-
-    /// Of this gate and some with higher thresholds, the one that leaves the fewest images to the model once it is guarded.
-    fn fastest_guarded(&self, proved: Gate) -> Option<Gate> {
-        let mut higher = self.thresholds();
-        higher.retain(|&threshold| threshold > proved.threshold);
-        // The steps grow, because a slightly higher threshold often satisfies the guard.
-        let step = |nth: usize| {
-            higher
-                .iter()
-                .rev()
-                .nth(higher.len() * nth * nth / GUARD_STEPS.pow(2))
-                .copied()
+/// A student's guesses on its validation, and in its proofs among these rounds.
+fn earlier_guesses<'a>(job: &Job, rounds: &'a [Round], student: &Gate) -> Guesses<'a> {
+    let validation = rounds.iter().find_map(|round| {
+        let Stage::Learn(courses) = &round.stage else {
+            return None;
         };
-        let gates = [proved.threshold]
+        let learned = round
+            .findings
+            .students
+            .iter()
+            .find(|learned| learned.student == student.student)?;
+        let lessons = &courses.get(learned.course)?.task.lessons.as_ref()?.validation;
+        let taught = rounds.iter().find(|round| round.findings.lessons == *lessons)?;
+        Some(taught.findings.classes.iter().zip(&learned.guesses))
+    });
+    let proofs = rounds
+        .iter()
+        .filter(|round| proved_gate(round).is_some_and(|gate| gate.student == student.student));
+    Guesses::new(
+        job,
+        validation
             .into_iter()
-            .chain((1..GUARD_STEPS).filter_map(step))
-            .map(|threshold| {
-                let gate = self.guarded(Gate {
-                    threshold,
-                    ..proved.clone()
-                });
-                (self.model_share(|guess| gate.passes(guess)), gate)
-            });
-        gates
-            .min_by(|one, other| one.0.total_cmp(&other.0))
-            .map(|(_, gate)| gate)
+            .flatten()
+            .chain(proofs.flat_map(|round| guessed(&round.findings))),
+    )
+}
+
+impl<'a> Samples<'a> {
+    /// Those among a run of the job's rounds, if there are any, with their student.
+    fn of(job: &Job<'a>, run: Range<usize>) -> Option<(Samples<'a>, Gate)> {
+        let start = run.clone().find(|&at| proved_gate(&job.rounds[at]).is_some())?;
+        let later = &job.rounds[start..run.end];
+        let drawn = || {
+            later
+                .iter()
+                .filter_map(|round| Some((proved_gate(round)?, &round.findings)))
+        };
+        let (student, first) = drawn().next()?;
+        let answered = |rounds: &[Round]| rounds.iter().map(|round| round.findings.answered).sum::<u64>();
+        let stated = later
+            .iter()
+            .find_map(|round| proved_gate(round).or(used_gate(round))?.sampling);
+        // Version 0.4.0 did not state the number of files.
+        let counted = match later.iter().position(|round| used_gate(round).is_some()) {
+            Some(last) => answered(&later[..=last]),
+            None => answered(later) + job.open,
+        };
+        let files = stated.map_or(counted, |sampling| sampling.files);
+        let before_repair =
+            drawn().take_while(|(gate, _)| gate.sampling.is_none_or(|sampling| !sampling.is_for_repair));
+        let samples = Samples {
+            tested: Guesses::new(job, drawn().flat_map(|(_, findings)| guessed(findings))),
+            earlier: earlier_guesses(job, &job.rounds[..start], student),
+            errors: drawn()
+                .map(|(_, findings)| guesses_for_errors(findings))
+                .collect(),
+            first: first.guesses.len(),
+            suggesting: before_repair.map(|(_, findings)| findings.guesses.len()).sum(),
+            // The images that the model has answered before cannot change, so the others may change a little more.
+            lose: job.limits.lose * (answered(&job.rounds[run.start..start]) + files) as f64
+                / files.max(1) as f64,
+        };
+        let sampling = Some(Sampling {
+            files,
+            is_for_repair: false,
+        });
+        Some((
+            samples,
+            Gate {
+                sampling,
+                ..student.clone()
+            },
+        ))
     }
 
-    /// Defers the answers into which endangered classes fall, until there are none.
-    fn guarded(&self, mut gate: Gate) -> Gate {
-        while let Some(rule) = &self.rule {
-            let losses = self.losses(&self.changed(|guess| gate.passes(guess)));
-            let endangered = rule.endangered(&losses);
-            let lost = losses.iter().filter(|loss| endangered.contains(&loss.class));
-            let answers: BTreeSet<&Vec<u16>> = lost.map(|loss| &self.images[loss.image].1.classes).collect();
-            if answers.is_empty() {
-                break;
-            }
-            gate.deferred.extend(answers.into_iter().cloned());
-        }
-        gate
+    fn images(&self) -> Option<Images<'_>> {
+        Some(Images {
+            tested: self.tested.rule.as_ref()?,
+            earlier: self.earlier.rule.as_ref(),
+            further: Some(self.suggesting),
+        })
+    }
+
+    /// About how many more images a repair needs for its proof; `None` if it has enough.
+    fn wanted_for_repair(&self, suspects: &[Suspect]) -> Option<u64> {
+        let tested = self.tested.images.len();
+        let wanted = suspects.iter().filter_map(|suspect| {
+            let [found, needed] = suspect.shortage?;
+            Some(
+                needed.saturating_sub(found) as usize * (tested + self.earlier.images.len())
+                    / suspect.images as usize,
+            )
+        });
+        // A common class gets more than it needs, so that it may lose some. A rare one's share is known only roughly.
+        let least = if tested == self.suggesting {
+            self.first
+        } else {
+            tested / 8
+        };
+        Some(wanted.max()?.clamp(least, tested) as u64)
     }
 }
 
 impl Proof {
-    /// From the samples among these rounds, if there are any.
-    pub(super) fn of<'r>(job: &Job, rounds: impl Iterator<Item = &'r Round> + Clone) -> Option<Proof> {
-        let samples: Vec<&Round> = rounds
-            .clone()
-            .filter(|round| matches!(round.stage, Stage::Prove(_)))
-            .collect();
-        let Stage::Prove(student) = &samples.first()?.stage else {
-            return None;
+    /// From the samples among a run of the job's rounds, if there are any.
+    pub(super) fn of(job: &Job, run: Range<usize>) -> Option<Proof> {
+        let rounds = &job.rounds[run.clone()];
+        let drawn = || {
+            rounds
+                .iter()
+                .filter(|round| proved_gate(round).is_some())
+                .map(|round| &round.findings)
         };
-        let found = || samples.iter().map(|round| &round.findings);
-        let trials = Trials::new(job, found().flat_map(|own| own.classes.iter().zip(&own.guesses)));
-        let first = samples[0].findings.guesses.len();
-        // The images that the model has answered before cannot change, so the others may change a little more.
-        let earlier = rounds
-            .clone()
-            .take_while(|round| !matches!(round.stage, Stage::Prove(_)));
-        let answered: u64 = earlier.map(|round| round.findings.answered).sum();
-        let drawn_from = job.open + found().map(|own| own.answered).sum::<u64>();
-        let lose = trials.lose * (answered + drawn_from) as f64 / drawn_from.max(1) as f64;
-        let proved = trials.lowest(|changed| {
-            let of_first = changed.partition_point(|&at| at < first);
-            let losses = trials.losses(changed);
-            binomial::upper(of_first as f64, first as f64, Z) <= lose
-                && trials
-                    .rule
-                    .iter()
-                    .flat_map(|rule| rule.proofs(&losses, Z))
-                    .all(|own| own.holds)
-        });
-        let used = rounds.into_iter().find_map(|round| {
-            if let Stage::Cascade(gate) = &round.stage {
-                Some(gate.clone())
-            } else {
-                None
-            }
-        });
-        let gate = used.or_else(|| {
-            trials.fastest_guarded(Gate {
-                threshold: proved,
-                ..student.clone()
-            })
-        })?;
-        let model_share = trials.model_share(|guess| gate.passes(guess));
-        let changed = trials.changed(|guess| gate.passes(guess));
-        let classes: Vec<&[u16]> = trials.images.iter().map(|(classes, _)| *classes).collect();
+        let (samples, student) = Samples::of(job, run)?;
+        let images = samples.images();
+        let used = rounds.iter().find_map(used_gate);
+        let is_released = used.is_some_and(|gate| gate.sampling.is_none());
+        let mut risks = Risks::of_thresholds(1, images.is_some());
+        if is_released {
+            risks.walk = vec![RISK];
+        }
+        let gate_at = |threshold: f32| Gate {
+            threshold,
+            ..student.clone()
+        };
+        let gates: Vec<Gate> = samples.thresholds().into_iter().map(gate_at).collect();
+        let mut guarded = guard(&samples, &gates, images, risks);
+        let mut gate = used
+            .or(guarded.holding.last())
+            .cloned()
+            .unwrap_or_else(|| gate_at(NEVER));
+        guarded.holding.extend(used.cloned());
+        let unrepaired = guarded.unrepaired.as_ref().unwrap_or(&gate);
+        let changed_before_repair = samples.changes(unrepaired);
+        let check = |gate: &Gate| guarded.check(&samples, images?, gate);
+        let loses_a_class = || {
+            check(unrepaired)
+                .and_then(|check| check.worst)
+                .is_some_and(|worst| worst.is_missed())
+        };
+        let is_refuted = is_released
+            && (guarded.suggested.is_some() || loses_a_class() || !samples.is_within_lose(&gate, Z));
+        let mut classes = check(&gate);
+        let mut protection = classes.as_mut().and_then(|check| check.protection.take());
+
+        // Lessons may hold classes that no sample has.
+        let given: BTreeSet<u16> = rounds
+            .iter()
+            .flat_map(|round| round.findings.classes.iter().flatten().copied())
+            .collect();
+        let rarer_than = |least: usize| {
+            given
+                .iter()
+                .filter(move |&&class| images.is_some_and(|images| images.count(class) < least))
+        };
+        if let Some(protection) = &mut protection {
+            protection
+                .unprotected
+                .extend(rarer_than(1).map(|&class| job.setup.counted_class(class)));
+        }
+        let tested: Vec<&[u16]> = samples
+            .tested
+            .images
+            .iter()
+            .map(|(classes, _)| *classes)
+            .collect();
+        let suspects = protection.as_ref().map_or(&[][..], Protection::suspects);
+        let needs = Needs {
+            lacking: rarest(job, &tested).filter(|_| tested.len() == samples.suggesting),
+            has_unchecked_class: drawn().count() == 1 && rarer_than(CHECKED_MIN).next().is_some(),
+            repair: samples
+                .wanted_for_repair(suspects)
+                .zip(guarded.suggested.as_ref().map(|gate| samples.cost(gate))),
+        };
+        if used.is_none() {
+            let answered = drawn()
+                .flat_map(|findings| &findings.scores)
+                .filter(|(guess, _)| gate.passes(guess));
+            gate.calibration = Calibration::fit(
+                &job.setup.model,
+                answered.map(|(_, scores)| scores.each_ref().map(Vec::as_slice)),
+            );
+        }
         let mut spent = Spent::default();
-        found().for_each(|own| spent.add(own.student));
+        drawn().for_each(|findings| spent.add(findings.student));
+        let names = |answer: &Vec<u16>| {
+            answer
+                .iter()
+                .map(|&class| job.setup.counted_class(class))
+                .collect()
+        };
         Some(Proof {
-            images: classes.len() as u64,
-            changed: changed.len() as u64,
-            model_share,
-            protection: trials.rule.as_ref().map(ClassRule::protection),
-            classes: trials
-                .rule
-                .as_ref()
-                .map(|rule| rule.check(&trials.losses(&changed), Z)),
+            images: (tested.len() + samples.errors.iter().flatten().count()) as u64,
+            changed: samples.changes(&gate),
+            changed_before_repair,
+            model_share: samples.model_share(&gate, tested.len()),
+            protection,
+            classes,
+            deferred: gate.deferred.iter().map(names).collect(),
+            is_calibrated: !gate.calibration.is_identity(),
             student_seconds: spent.each(),
-            lacking: rarest(job, &classes),
+            needs,
+            is_refuted,
             gate,
         })
     }
-}
 
-/// What the audit holds against a package's students, if they clearly pass one of their limits in one round, or in all up to one.
-pub fn alarm(students: &Students, names: &[String], rounds: &[Round]) -> Option<String> {
-    // For each limit, the class that it is about, and what it is called. `None` stands for any object.
-    let mut recalls: Vec<(Option<u16>, f64)> = students
-        .protected
-        .iter()
-        .map(|&(class, recall)| (Some(class), recall))
-        .collect();
-    recalls.extend(students.recall.map(|recall| (None, recall)));
-    let mut totals = vec![[0, 0]; recalls.len() + 1];
-    for Round { findings, .. } in rounds {
-        let images = || {
-            findings
-                .classes
-                .iter()
-                .zip(findings.guesses.iter().map(|guess| &guess.classes))
-        };
-        for (at, total) in totals.iter_mut().enumerate() {
-            let (own, limit, what) = match recalls.get(at) {
-                Some(&(class, recall)) => {
-                    let has = |classes: &Vec<u16>| {
-                        class.map_or(!classes.is_empty(), |class| classes.contains(&class))
-                    };
-                    let had = || images().filter(|(before, _)| has(before));
-                    let name = |class: u16| {
-                        names
-                            .get(usize::from(class))
-                            .cloned()
-                            .unwrap_or(class.to_string())
-                    };
-                    let what = class.map_or("images with objects".into(), |class| {
-                        format!("images of “{}”", name(class))
-                    });
-                    (
-                        [had().filter(|(_, after)| !has(after)).count(), had().count()],
-                        1.0 - recall,
-                        what,
-                    )
-                }
-                None => {
-                    let changed = images().filter(|(before, after)| before != after).count();
-                    ([changed, images().count()], students.changes_max, "images".into())
-                }
-            };
-            *total = [total[0] + own[0], total[1] + own[1]];
-            for [changed, all] in [own, *total] {
-                if 1.0 - binomial::upper((all - changed) as f64, all as f64, Z_ALARM) > limit {
-                    return Some(format!(
-                        "the package's students changed the answers to {changed} of {all} audited {what}, and their limit is {:.1} %. \
-                         These images differ from those of its search; --faster with the model itself learns from them",
-                        100.0 * limit
-                    ));
-                }
-            }
-        }
+    /// The stage of a further sample.
+    pub(super) fn further(&self, is_for_repair: bool) -> Stage {
+        Stage::Prove(Gate {
+            threshold: 0.0,
+            deferred: Vec::new(),
+            calibration: Calibration::default(),
+            sampling: self.gate.sampling.map(|sampling| Sampling {
+                is_for_repair,
+                ..sampling
+            }),
+            ..self.gate.clone()
+        })
     }
-    None
 }

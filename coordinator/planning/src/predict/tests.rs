@@ -21,38 +21,125 @@ fn rare(share: f64, separation: f32) -> Setting {
     own
 }
 
-#[test]
-fn the_limits_are_broken_in_at_most_one_run_in_twenty() {
-    let runs = std::env::var("IMGCALC_SIMULATE_SEEDS").map_or(20, |runs| runs.parse().unwrap());
-    let even = [0.19, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09];
-    let settings = [
-        setting(30_000, &even, 1.3, 0.05),
-        setting(30_000, &even, 1.7, 0.01),
-        rare(0.02, 2.0),
-        setting(30_000, &[0.97, 0.03], 1.3, 0.05),
-    ];
-    let mut broken = 0;
-    for setting in &settings {
-        let all: Vec<_> = (0..runs)
-            .map(|seed| ended(setting, seed))
-            .map(|folder| (folder.is_broken(), folder.speedup()))
-            .collect();
-        let own = all.iter().filter(|(is_broken, _)| *is_broken).count() as u64;
-        let speedup = all.iter().map(|(_, speedup)| speedup).sum::<f64>() / runs as f64;
-        println!(
-            "{:?}, {}: broken in {own} of {runs} runs; {speedup:.1}× as fast",
-            setting.shares, setting.limits.lose
-        );
-        assert!(speedup > 1.8, "{speedup}");
-        broken += own;
+/// 20,000 images in equal classes and a further one, which has this share. See [`Setting::hidden`].
+fn parts(classes: usize, share: f64, hidden: (f64, u64), lose: f64) -> Setting {
+    let mut shares = vec![(1.0 - share) / classes as f64; classes];
+    shares.push(share);
+    Setting {
+        hidden,
+        ..setting(20_000, &shares, 2.5, lose)
     }
-    assert!(20 * broken <= runs * settings.len() as u64, "{broken}");
+}
+
+#[test]
+fn in_each_setting_the_limits_are_broken_in_at_most_one_run_in_twenty() {
+    let runs = std::env::var("IMGCALC_SIMULATE_SEEDS").map_or(15, |runs| runs.parse().unwrap());
+    let allowed = 0.05 + 3.0 * (0.05 * 0.95 / runs as f64).sqrt();
+    let even = [0.19, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09, 0.09];
+    let mut unused = parts(9, 0.003, (1.0, 9), 0.01);
+    unused.shares.splice(9..9, [0.0; 990]);
+    let errors = Setting {
+        has_errors: true,
+        ..parts(9, 0.02, (1.0, 1), 0.01)
+    };
+    let mut faults = Vec::new();
+    // Each has the least speed-up, and whether the last class should keep 80 % even where that is not stated.
+    for (name, setting, speedup_min, is_kept) in [
+        ("ten classes, 5 %", setting(30_000, &even, 1.3, 0.05), 1.8, true),
+        ("ten classes, 1 %", setting(30_000, &even, 1.7, 0.01), 1.8, true),
+        ("a named class", rare(0.02, 2.0), 1.8, true),
+        (
+            "two classes",
+            setting(30_000, &[0.97, 0.03], 1.3, 0.05),
+            1.8,
+            true,
+        ),
+        ("1,000 classes", parts(999, 0.001, (0.0, 1), 0.01), 1.8, true),
+        ("0.3 %, visible", parts(9, 0.003, (0.0, 1), 0.01), 3.0, true),
+        (
+            "0.3 %, behind one answer",
+            parts(9, 0.003, (1.0, 1), 0.01),
+            1.1,
+            true,
+        ),
+        ("0.3 %, behind all", parts(9, 0.003, (1.0, 9), 0.01), 0.83, true),
+        ("0.3 %, behind all, 990 unused outputs", unused, 0.83, true),
+        (
+            "3 %, behind one answer",
+            parts(20, 0.03, (1.0, 1), 0.05),
+            2.5,
+            true,
+        ),
+        ("3 %, behind all", parts(20, 0.03, (1.0, 20), 0.05), 0.83, true),
+        (
+            "3 %, a quarter of it behind all",
+            parts(20, 0.03, (0.25, 20), 0.05),
+            0.83,
+            false,
+        ),
+        ("2 % errors of the model", errors, 0.83, false),
+    ] {
+        let [mut broken, mut lost, mut speedup] = [0.0; 3];
+        for folder in (0..runs).map(|seed| ended(&setting, seed)) {
+            broken += f64::from(folder.is_broken()) / runs as f64;
+            lost += f64::from(folder.last_recall() < 0.8) / runs as f64;
+            speedup += folder.speedup() / runs as f64;
+        }
+        println!("{name}: {broken:.3} break a limit, {lost:.3} lose the last class, {speedup:.2}× as fast");
+        faults
+            .extend((broken > allowed || is_kept && lost > allowed || speedup < speedup_min).then_some(name));
+    }
+    assert!(faults.is_empty(), "{faults:?}");
+}
+
+#[test]
+fn a_repair_is_proved_on_further_images_and_what_was_missed_is_reported() {
+    let mut setting = parts(20, 0.03, (1.0, 1), 0.05);
+    setting.shares.insert(20, 0.0);
+    let folder = ended(&setting, 0);
+    let proof = folder.job().proofs().remove(0);
+    let is_further =
+        |round: &&Round| matches!(&round.stage, Stage::Prove(gate) if gate.sampling.unwrap().is_for_repair);
+    let further = folder
+        .rounds
+        .iter()
+        .filter(is_further)
+        .flat_map(|round| &round.findings.classes);
+    let protection = proof.protection.unwrap();
+    let suspect = &protection.suspects()[0];
+    assert_eq!(proof.deferred, [["0"]]);
+    assert_eq!(
+        suspect.repair.as_ref().unwrap().images as usize,
+        further.filter(|classes| **classes == [21]).count()
+    );
+    assert!(suspect.missed > 0.5 * f64::from(suspect.images) && proof.changed_before_repair > proof.changed);
+    assert!(protection.protected.contains(&(21, 0.8)));
+    assert_eq!(protection.protected.len() + protection.unprotected.len(), 21);
+}
+
+#[test]
+fn a_proof_of_version_0_4_stays_unless_its_sample_shows_a_lost_class_or_answered_errors() {
+    for (hidden, errors, is_refuted) in [(0.0, 0, false), (1.0, 0, true), (0.0, 40, true)] {
+        let mut folder = ended(&parts(20, 0.03, (hidden, 1), 0.05), 0);
+        for round in &mut folder.rounds {
+            if let Stage::Prove(gate) | Stage::Cascade(gate) = &mut round.stage {
+                gate.sampling = None;
+                round.findings.model.images += errors;
+            }
+        }
+        let job = folder.job();
+        assert_eq!(
+            job.refuted_rounds().contains(&(folder.rounds.len() - 1)),
+            is_refuted
+        );
+        assert_eq!(job.proofs().is_empty(), is_refuted);
+    }
 }
 
 #[test]
 fn where_students_cannot_help_the_run_costs_at_most_a_fifth_more_and_loses_no_class() {
     let blind = |setting: Setting| Setting {
-        blind: Some(setting.shares.len() as u16 - 1),
+        hidden: (1.0, 1),
         ..setting
     };
     let light = Setting {

@@ -108,9 +108,14 @@ impl NearDuplicates {
         self.groups.is_empty() && self.left_out.is_empty() && self.chained.is_empty()
     }
 
-    /// Takes out the images of the source's last part that have a near-duplicate in another. Returns their indices.
-    pub(super) fn leave_out_seen(&mut self, last: Part) -> BTreeSet<u32> {
-        for group in self.groups.iter_mut().filter(|group| group[0].0 != last) {
+    /// Takes out the images of the source's last part that have a near-duplicate in another, unless their group is `divided`.
+    /// Returns their indices.
+    pub(super) fn leave_out_seen(&mut self, last: Part, divided: &BTreeSet<Id>) -> BTreeSet<u32> {
+        for group in self
+            .groups
+            .iter_mut()
+            .filter(|group| group[0].0 != last && !divided.contains(&group[0]))
+        {
             let first = group[0];
             let seen = group.extract_if(.., |(part, _)| *part == last);
             self.left_out.extend(seen.map(|id| [id, first]));
@@ -164,7 +169,7 @@ pub(super) fn is_warning(note: &Note) -> bool {
 }
 
 /// The groups as sets of places in `images`. Members that have no place are ignored.
-fn sets_of(images: &[Id], groups: &[Vec<Id>]) -> Sets {
+pub(super) fn sets_of(images: &[Id], groups: &[Vec<Id>]) -> Sets {
     let places: HashMap<Id, usize> = images.iter().copied().zip(0..).collect();
     let mut sets = Sets::new(images.len());
     for group in groups {

@@ -1,6 +1,7 @@
 //! Decides which candidates an import uses, and which split each goes to.
 
 use super::copies::{self, Id};
+use super::large_groups;
 use super::near_duplicates::{NearDuplicates, is_warning};
 use crate::Observer;
 use crate::sources::note::note;
@@ -28,6 +29,8 @@ pub(super) struct Plan {
     /// Identifies the source, and the known candidates that are left out of it.
     pub(super) listing: Digest,
     pub(super) near_duplicates: NearDuplicates,
+    /// The images of [large groups](large_groups).
+    pub(super) divided: BTreeSet<Id>,
     /// Whether there are named groups or near-duplicates.
     pub(super) has_groups: bool,
     pub(super) notes: Vec<Note>,
@@ -93,7 +96,12 @@ impl Plan {
             source.groups.is_empty() && near_duplicates.groups.is_empty() && !options.keeps_splits
         });
 
-        let mut splits = split(source, options, &chosen, &copies);
+        let divided = if options.tests_every_group() {
+            large_groups::find(source, &ids, &near_duplicates.groups)
+        } else {
+            BTreeSet::new()
+        };
+        let mut splits = split(source, options, &chosen, &copies, &divided);
         let mut listing = if options.keeps_splits {
             Digest::of_value(&(source.listing, known, "kept splits"))
         } else if known.is_empty() {
@@ -103,7 +111,7 @@ impl Plan {
         };
         if !near_duplicates.groups.is_empty() {
             let mut kept = near_duplicates.clone();
-            let separated = separate(source, options, chosen, &mut kept);
+            let separated = separate(source, options, chosen, &mut kept, &divided);
             if can_replace(source, &separated, &splits) {
                 splits = separated;
                 near_duplicates = kept;
@@ -111,6 +119,8 @@ impl Plan {
                 near_duplicates.are_inseparable = true;
             }
             // Row groups that were written for another split must not be continued.
+            listing = Digest::of_value(&(listing, &splits));
+        } else if options.tests_every_group() && !source.groups.is_empty() {
             listing = Digest::of_value(&(listing, &splits));
         }
         let parts = Part::ALL.map(|part| if source.has(part) { part } else { Part::Main });
@@ -137,21 +147,40 @@ impl Plan {
                 .into_iter()
                 .chain(left_out)
                 .chain(more)
+                .chain(large_groups::described(source, &divided))
                 .collect(),
+            divided,
             warnings: divided_groups(source).into_iter().chain(warnings).collect(),
         })
     }
 }
 
-/// Takes the splits that the source lacks from its training images. Each set of `together` goes to one split.
-fn split(source: &Source, options: &Options, chosen: &[Vec<u32>; 3], together: &[Vec<Id>]) -> [Vec<u32>; 3] {
+/// Takes the splits that the source lacks from its training images. Each set of `together` goes to one split, unless it is `divided`.
+fn split(
+    source: &Source,
+    options: &Options,
+    chosen: &[Vec<u32>; 3],
+    together: &[Vec<Id>],
+    divided: &BTreeSet<Id>,
+) -> [Vec<u32>; 3] {
     let percent = |part: Part, percent: u8| if source.has(part) { 0 } else { percent };
     let [main, validation, test] = chosen;
     let place: HashMap<u32, usize> = main.iter().copied().zip(0..).collect();
+    let mut classes = classes(source, main, together, divided);
+    let by_lot = options.tests_every_group() && classes.iter().flatten().any(|group| group.len() > 1);
+    if by_lot {
+        // A group has the place of its first image, so larger ones come earlier, and would seldom be tested.
+        let lot =
+            |group: &Group| Digest::of_value(&(options.seed, &source.candidate(Part::Main, group[0]).name));
+        classes
+            .iter_mut()
+            .for_each(|groups| groups.sort_by_cached_key(lot));
+    }
     let mut splits = divide(
-        classes(source, main, together),
+        classes,
         percent(Part::Validation, options.split.validation),
         percent(Part::Test, options.split.test),
+        by_lot,
     );
     for split in &mut splits {
         split.sort_by_key(|index| place[index]);
@@ -170,12 +199,13 @@ fn separate(
     options: &Options,
     mut chosen: [Vec<u32>; 3],
     near_duplicates: &mut NearDuplicates,
+    divided: &BTreeSet<Id>,
 ) -> [Vec<u32>; 3] {
     if let Some(part) = source.held_out() {
-        let seen = near_duplicates.leave_out_seen(part);
+        let seen = near_duplicates.leave_out_seen(part, divided);
         chosen[part as usize].retain(|index| !seen.contains(index));
     }
-    let mut splits = split(source, options, &chosen, &near_duplicates.groups);
+    let mut splits = split(source, options, &chosen, &near_duplicates.groups, divided);
     if options.keeps_splits {
         // Students may learn from one run of the training images and be chosen on the next, so a group stays in one place.
         let mut places: HashMap<Id, usize> = splits[0]
@@ -183,7 +213,11 @@ fn separate(
             .map(|&index| (Part::Main, index))
             .zip(0..)
             .collect();
-        for group in &near_duplicates.groups {
+        for group in near_duplicates
+            .groups
+            .iter()
+            .filter(|group| !divided.contains(&group[0]))
+        {
             if let Some(&place) = group.iter().min().and_then(|id| places.get(id)) {
                 places.extend(group.iter().map(|&id| (id, place)));
             }
@@ -315,12 +349,13 @@ fn choose(
 }
 
 /// The groups in each class. Copies in several classes form a class of their own; the source's groups go by their commonest class.
-fn classes(source: &Source, order: &[u32], copies: &[Vec<Id>]) -> Vec<Vec<Group>> {
+fn classes(source: &Source, order: &[u32], copies: &[Vec<Id>], divided: &BTreeSet<Id>) -> Vec<Vec<Group>> {
     let of_main = |group: &Vec<Id>| -> Group {
         let ids = group.iter().filter(|(part, _)| *part == Part::Main);
         ids.map(|(_, index)| *index).collect()
     };
-    let groups = joined(source, order, copies.iter().map(of_main));
+    let mut groups = joined(source, order, copies.iter().map(of_main));
+    groups.retain(|group| !divided.contains(&(Part::Main, group[0])));
     let members = groups.iter().enumerate();
     let group_of: HashMap<u32, usize> = members
         .flat_map(|(group, members)| members.iter().map(move |&index| (index, group)))

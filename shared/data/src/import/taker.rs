@@ -275,6 +275,11 @@ impl<'a> Taker<'a> {
             .map(|(&(part, index), unused)| self.source.candidate(part, index).group.unwrap_or(unused))
             .collect();
         self.plan.near_duplicates.merge_into(&self.origins, &mut groups);
+        for (id, group) in self.origins.iter().zip(&mut groups) {
+            if self.plan.divided.contains(id) {
+                *group = imgcalc_shared::dataset::DIVIDED_GROUP;
+            }
+        }
         let bytes: Vec<u8> = groups.into_iter().flat_map(u32::to_le_bytes).collect();
         Ok(Some(base.put_content(CONTENT, bytes)?))
     }

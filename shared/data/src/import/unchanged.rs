@@ -2,7 +2,7 @@
 
 use super::plan::Plan;
 use super::record::DECODERS;
-use super::{Imported, Outcome, near_duplicates, survey};
+use super::{Imported, Outcome, large_groups, near_duplicates, survey};
 use crate::Base;
 use crate::dataset::{self, CONTENT, Snapshot};
 use crate::sources::options::Options;
@@ -62,6 +62,9 @@ pub(super) fn find(
         .chain(dataset::label_objects(&manifest))
         .any(|object| lengths.get(&object.key) != Some(&object.bytes))
     {
+        return Ok(None);
+    }
+    if options.tests_every_group() && large_groups::are_undivided(base, &manifest)? {
         return Ok(None);
     }
     let mut plan = Plan::of(source, options, None)?;

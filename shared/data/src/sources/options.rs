@@ -130,6 +130,11 @@ impl Options {
         (self.sample.is_some() || self.originals) && self.continues.is_none()
     }
 
+    /// Whether the dataset is for `find --model`, whose test must stand for all groups.
+    pub(crate) fn tests_every_group(&self) -> bool {
+        self.sample.is_some() && self.originals && self.continues.is_none()
+    }
+
     /// Whether tables and annotations are read for their splits, although their labels are not wanted.
     pub(crate) fn wants_only_splits(&self) -> bool {
         self.keeps_splits && self.labels.none

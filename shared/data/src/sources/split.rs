@@ -64,18 +64,18 @@ pub(crate) type Group = Vec<u32>;
 /// Divides images into training, validation and test images, with these percentages for the last two.
 ///
 /// `classes` holds the groups of each class in random order. Every class keeps at least one group to train on,
-/// and those with three or more also get validation images, even if that takes more images than requested.
-pub(crate) fn divide(mut classes: Vec<Vec<Group>>, validation: u8, test: u8) -> [Vec<u32>; 3] {
+/// and those with three or more also get validation images, even if that takes more images than requested. It keeps its first
+/// group if that is to be `by_lot`, and otherwise its largest.
+pub(crate) fn divide(mut classes: Vec<Vec<Group>>, validation: u8, test: u8, by_lot: bool) -> [Vec<u32>; 3] {
     if classes.iter().all(|groups| groups.len() < 2) {
         // No class has an image to spare, so the classes themselves are divided.
         classes = vec![classes.concat()];
     }
     let all: usize = classes.iter().flatten().map(Vec::len).sum();
     let mut splits = <[Vec<u32>; 3]>::default();
-    // The largest group of each class is kept for training.
     for groups in &mut classes {
-        let largest = (0..groups.len()).min_by_key(|&group| Reverse(groups[group].len()));
-        splits[0].extend(largest.map(|group| groups.remove(group)).unwrap_or_default());
+        let kept = (0..groups.len()).min_by_key(|&group| (!by_lot).then(|| Reverse(groups[group].len())));
+        splits[0].extend(kept.map(|group| groups.remove(group)).unwrap_or_default());
     }
     for (split, percent) in [(1, validation), (2, test)] {
         if percent == 0 {
@@ -147,7 +147,7 @@ mod tests {
         };
         let groups = classes.iter().enumerate();
         let groups = groups.map(|(class, sizes)| sizes.iter().map(|&size| group(class, size)).collect());
-        let splits = divide(groups.collect(), split.validation, split.test);
+        let splits = divide(groups.collect(), split.validation, split.test, false);
         let mut counts = vec![[0; 3]; classes.len()];
         for (split, images) in splits.iter().enumerate() {
             for &image in images {

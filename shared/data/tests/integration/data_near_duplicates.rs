@@ -6,7 +6,7 @@ use image::RgbImage;
 use image::imageops::{FilterType, brighten, crop_imm, resize};
 use imgcalc_data::import::Options;
 use imgcalc_data::{Base, dataset};
-use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::dataset::{DIVIDED_GROUP, Manifest};
 use imgcalc_shared::random::Random;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -93,6 +93,43 @@ fn only_near_duplicates_change_a_dataset_and_the_former_one_is_kept() {
     assert_eq!((manifest.near_duplicates(), groups(&base, &manifest)), (30, 10));
     assert!(says(&manifest, "in 10 groups: 30") && !manifest.has_named_groups());
     assert_eq!(import(&Base::open("memory://").unwrap(), &options), manifest);
+}
+
+#[test]
+fn a_model_s_test_has_its_share_of_a_very_large_group() {
+    for [learned, tested] in [["a", "b"], ["train", "test"]] {
+        let folder = tempfile::tempdir().unwrap();
+        let base = Base::open("memory://").unwrap();
+        draw(&folder.path().join(learned), 1..13, 0..2);
+        draw(&folder.path().join(tested), 13..25, 0..2);
+        for day in 0..12 {
+            draw(
+                &folder
+                    .path()
+                    .join([learned, tested][day % 2])
+                    .join(format!("day{day}")),
+                0..1,
+                0..4,
+            );
+        }
+        let mut options = sample(folder.path(), "");
+        options.originals = true;
+        options.keeps_splits = true;
+        options.split = "50/50".parse().unwrap();
+        let manifest = import(&base, &options);
+        let last = if manifest.splits.test > 0 { 2 } else { 1 };
+        let scenes = scenes_of_splits(&base, &manifest);
+        assert_eq!(&scenes[0] & &scenes[last], [0].into());
+        let numbers = base.get_verified(manifest.groups.as_ref().unwrap()).unwrap();
+        let of_test = numbers.rchunks(4).take(48);
+        let divided = of_test
+            .filter(|number| *number == DIVIDED_GROUP.to_le_bytes())
+            .count();
+        assert!(
+            (16..=32).contains(&divided) && says(&manifest, "the test covers them: 48"),
+            "{divided}"
+        );
+    }
 }
 
 #[test]

@@ -85,6 +85,7 @@ pub fn described(kind: Kind, takes_converted: bool) -> Package {
             takes_converted,
             deferred: Vec::new(),
             watched: Vec::new(),
+            calibrations: Vec::new(),
             protected: Vec::new(),
             scaled_jpeg: false,
         }),

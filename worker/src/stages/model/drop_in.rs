@@ -59,6 +59,7 @@ pub fn write(args: &Args) -> anyhow::Result<Option<Value>> {
         "threshold": cascade.threshold,
         "deferred": cascade.deferred,
         "watched": cascade.watched,
+        "calibrations": cascade.calibrations,
     });
     let file = python::drop_in(
         &variants::file(&base, &model, &cascade.last)?,

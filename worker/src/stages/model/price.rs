@@ -131,6 +131,7 @@ fn open(
         takes_converted: !task.model.kind.detects(),
         deferred: Vec::new(),
         watched: Vec::new(),
+        calibrations: Vec::new(),
         protected: Vec::new(),
         recall: None,
         scaled_jpeg: matches!(steps[0], CascadeStep::ScaledStudent(_)),

@@ -16,7 +16,7 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
-use imgcalc_shared::task::{CascadeStep, Changes, LastStep, ModelTask, Storage};
+use imgcalc_shared::task::{CascadeStep, Changes, FasterStep, LastStep, ModelStep, ModelTask, Storage};
 use rayon::prelude::*;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -116,14 +116,33 @@ pub(super) fn each(
                                 .second_guesses
                                 .extend(model.second_guess(shares).filter(|_| has_scaled_student));
                         }
-                        all.into_iter().map(|own| loss::as_model(own, model)).collect()
+                        all.into_iter()
+                            .map(|own| loss::as_model(own, model, None))
+                            .collect()
                     }
                 });
+            }
+            if row.has_scores()
+                && matches!(
+                    task.step,
+                    ModelStep::Faster(FasterStep::Compare { scores: true, .. })
+                )
+            {
+                let probabilities = predictions.iter().filter_map(Prediction::probabilities);
+                changes.scores = probabilities.map(|all| model.top_scores(all)).collect();
             }
             take(predictions, changes);
         }
         Ok(())
     })
+}
+
+impl Row<'_> {
+    /// See [`Changes::scores`].
+    fn has_scores(&self) -> bool {
+        matches!(self, Row::Step(CascadeStep::ScaledStudent(_)))
+            || matches!(self, Row::Step(CascadeStep::Last(last, None)) if *last == LastStep::default())
+    }
 }
 
 impl Encoder {

@@ -56,6 +56,7 @@ fn pictures(plain: &Package, format: Format) -> anyhow::Result<Package> {
         takes_converted: false,
         deferred: Vec::new(),
         watched: Vec::new(),
+        calibrations: Vec::new(),
         protected: Vec::new(),
         scaled_jpeg: true,
         recall: None,
@@ -141,7 +142,11 @@ impl Lane {
         let (sure, unsure): (Vec<usize>, Vec<usize>) = (0..images.len()).partition(|&at| passes(at));
         if let Stage::Cascade(gate) = stage {
             for at in sure {
-                let prediction = loss::as_model(said[at].take().context("a guess has a prediction")?, model);
+                let prediction = loss::as_model(
+                    said[at].take().context("a guess has a prediction")?,
+                    model,
+                    Some(&gate.calibration),
+                );
                 self.add_row(
                     &images[at],
                     Ok((Step::Early(gate.format.keep()), prediction)),
@@ -169,7 +174,14 @@ impl Lane {
                     .guesses
                     .push(guesses[at].clone().unwrap_or_else(unchanged));
                 output.findings.classes.push(classes);
+                let of_student = said[at].as_ref().and_then(Prediction::probabilities);
+                let scores = of_student.zip(prediction.probabilities());
+                let scores = scores.map(|both| [model.top_scores(both.0), model.top_scores(both.1)]);
+                output.findings.scores.extend(guesses[at].clone().zip(scores));
             }
+            let failed = unsure.iter().zip(&answers).filter(|(_, answer)| answer.is_err());
+            let for_errors = failed.filter_map(|(&at, _)| guesses[at].clone());
+            output.findings.guesses_for_errors.extend(for_errors);
         } else if let Stage::Teach { format, .. } | Stage::TeachUnsure(format, _) = stage {
             let (taught, predictions): (Vec<&Open>, Vec<&Prediction>) =
                 answered().map(|(at, own)| (&images[at], own)).unzip();

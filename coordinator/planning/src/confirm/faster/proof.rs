@@ -5,18 +5,21 @@
 //! certainty all candidates that hold are within the limit, and any of them may be taken. On source files, a candidate must hold both
 //! with scaled and with full decoding. That adds no risk, because one that breaks the limit in either way has to pass that test.
 //!
-//! Students leave to the model the answers behind which they hide a class. Those that the images for choosing show are part of the
-//! sequence. Those that only the unseen images show are added to a candidate that already holds, which must then hold again. So are
-//! watched classes, for whose thresholds the images for choosing are too few.
+//! Answers that the images for choosing show to hide a class are deferred in the whole sequence. [`guard`] runs the tests, and may defer more.
+
+mod released;
 
 use std::collections::BTreeSet;
+
+use imgcalc_shared::task::ModelAnswer;
 
 use super::CONVERTING_PAYS;
 use super::sample::{Candidate, Path, Sample};
 use crate::confirm::Confirm;
 use crate::confirm::cascade::{NET_WORTHWHILE, WORTHWHILE};
-use crate::confirm::paired::{Paired, Z, shared_z};
-use crate::confirm::recall::{ClassCheck, Recall};
+use crate::confirm::guard::{Guarded, Images, Miss, Risks, Trial, guard};
+use crate::confirm::paired::{Paired, Z};
+use crate::confirm::recall::{ClassCheck, Loss, Protection, Recall};
 
 pub(super) const STUDENTS_MAX: usize = 3;
 /// Safer variants of the model than the chosen one are tested first, up to this share of the allowed risk. They remain if it fails.
@@ -27,9 +30,6 @@ const RISK_MAX: f64 = 3.0;
 const SLOWER_MAX: f64 = 1.15;
 /// The same if converting does not clearly pay, and is only kept possible.
 const SLOWER_IN_VAIN_MAX: f64 = 1.03;
-/// The unseen images defer an answer only if it hides this many. A class that is scattered over many answers would otherwise look
-/// saved, although new images fall into yet other ones.
-const HIDDEN_MIN: usize = 2;
 /// Deferring lets the threshold fall, which may endanger another class. That is followed this many times.
 const DEFERRALS_MAX: usize = 2;
 
@@ -97,7 +97,8 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     }
 }
 
-/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, with watched classes, and with deferred answers.
+/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, with deferred answers, and
+/// before version 0.5.0 with watched classes.
 fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
     let spares = |cascade: &Candidate| sample.spares_classes(cascade, Path::Source);
     let mut found = Vec::new();
@@ -114,7 +115,7 @@ fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
         if sample
             .rule
             .as_ref()
-            .is_some_and(|rule| rule.only_guard_objects(&lost))
+            .is_some_and(|rule| rule.is_released && rule.only_guard_objects(&lost))
         {
             found.extend(sample.watching(lowest, Path::Source, &BTreeSet::new()));
         }
@@ -162,6 +163,72 @@ pub(crate) struct Proof<'a> {
     /// The candidates that hold on source files, and on both paths.
     on_source: Vec<Candidate>,
     on_both: Vec<Candidate>,
+    /// The tests that have given those two; none before version 0.5.0.
+    guards: Vec<(Cascades<'a>, Guarded<Candidate>)>,
+}
+
+/// Cascades that must hold on all of some paths.
+struct Cascades<'a> {
+    tested: &'a Sample,
+    choice: &'a Sample,
+    request: &'a Confirm,
+    paths: Vec<Path>,
+}
+
+impl Cascades<'_> {
+    fn images(&self) -> Option<Images<'_>> {
+        Some(Images {
+            tested: self.tested.rule.as_ref()?,
+            earlier: self.choice.rule.as_ref(),
+            further: None,
+        })
+    }
+}
+
+impl Trial for Cascades<'_> {
+    type Candidate = Candidate;
+
+    fn is_within_lose(&self, cascade: &Candidate, z: f64) -> bool {
+        self.paths.iter().all(|&path| {
+            paired(self.tested, self.request, cascade, path)
+                .is_some_and(|paired| paired.loss_at(z) < self.request.lose)
+        })
+    }
+
+    fn losses(&self, cascade: &Candidate) -> Vec<Vec<Loss>> {
+        self.paths
+            .iter()
+            .map(|&path| self.tested.lost(cascade, path))
+            .collect()
+    }
+
+    fn misses(&self, cascade: &Candidate) -> Vec<Vec<Miss<'_>>> {
+        let unrepaired = Candidate {
+            deferred: BTreeSet::new(),
+            ..cascade.clone()
+        };
+        let earlier = self.choice.misses(&unrepaired, Path::Source, true);
+        let on_path = |&path: &Path| [self.tested.misses(&unrepaired, path, false), earlier.clone()].concat();
+        self.paths.iter().map(on_path).collect()
+    }
+
+    fn deferring(&self, cascade: &Candidate, answers: &[&ModelAnswer]) -> Option<Candidate> {
+        let mut repaired = cascade.clone();
+        repaired.deferred.extend(answers.iter().copied().cloned());
+        (!cascade.students.is_empty()).then_some(repaired)
+    }
+
+    fn cost(&self, cascade: &Candidate) -> f64 {
+        self.choice.time_us(cascade, Path::Source)
+    }
+}
+
+fn paired(sample: &Sample, request: &Confirm, cascade: &Candidate, path: Path) -> Option<Paired> {
+    Some(request.paired(
+        &[&sample.judged(cascade, path)?],
+        &[&sample.lasts[0].judged],
+        &sample.groups,
+    ))
 }
 
 /// Testing converted files too widens the bounds. It is left out unless each proof of a recall has twice the images that it needs.
@@ -171,82 +238,68 @@ pub(crate) fn can_test_converted(sample: &Sample) -> bool {
 }
 
 impl<'a> Proof<'a> {
-    pub(crate) fn of(sample: &'a Sample, candidates: &[Candidate], request: &'a Confirm) -> Proof<'a> {
+    /// `choice` has the images that the candidates were chosen on.
+    pub(crate) fn of(
+        sample: &'a Sample,
+        choice: &'a Sample,
+        candidates: &[Candidate],
+        request: &'a Confirm,
+    ) -> Proof<'a> {
         let untested = Proof {
             sample,
             request,
             on_source: Vec::new(),
             on_both: Vec::new(),
+            guards: Vec::new(),
         };
-        let holding = |all: &[Candidate], paths: &[Path]| {
-            all.iter()
-                .take_while(|cascade| paths.iter().all(|&path| untested.holds(cascade, path)))
-                .count()
-        };
-        let on_source = &candidates[..holding(candidates, &sample.source_paths())];
-        let on_both = &on_source[..holding(on_source, &[Path::Converted])];
-        // Among so many thresholds, one just slips past the guard. So a class that any of them loses gets a stricter one.
-        let fragile: BTreeSet<u16> = on_source
-            .iter()
-            .filter_map(|cascade| Some(sample.rule.as_ref()?.fragile(&sample.lost(cascade, Path::Source))))
-            .flatten()
-            .collect();
-        let guarded = |all: &[Candidate], paths: &[Path]| {
-            all.iter()
-                .flat_map(|cascade| untested.guarded(cascade, paths, &fragile))
-                .collect()
+        if !request.proves_repairs() {
+            return untested.with_released_rule(candidates);
+        }
+        let risks =
+            Risks::of_thresholds(sample.lasts.len(), sample.rule.is_some()).shared(sample.sequences());
+        let mut guards = Vec::new();
+        for paths in [sample.source_paths(), sample.paths()]
+            .into_iter()
+            .take(sample.sequences())
+        {
+            let trial = Cascades {
+                tested: sample,
+                choice,
+                request,
+                paths,
+            };
+            let guarded = guard(&trial, candidates, trial.images(), risks.clone());
+            guards.push((trial, guarded));
+        }
+        let holding = |nth: usize| {
+            guards
+                .get(nth)
+                .map_or(Vec::new(), |(_, guarded)| guarded.holding.clone())
         };
         Proof {
-            on_source: guarded(on_source, &sample.source_paths()),
-            on_both: guarded(on_both, &sample.paths()),
+            on_source: holding(0),
+            on_both: holding(1),
+            guards,
             ..untested
         }
     }
 
-    fn holds(&self, cascade: &Candidate, path: Path) -> bool {
-        let sample = self.sample;
-        sample.paths().contains(&path)
-            && self.loss_max(cascade, path) < self.request.lose
-            && sample.rule.as_ref().is_none_or(|rule| {
-                rule.proofs(&sample.lost(cascade, path), self.z())
-                    .all(|own| own.holds)
-            })
-    }
-
-    /// A cascade that holds, with what the guard needs: deferred answers, or watched classes. Empty if neither suffices.
-    fn guarded(&self, cascade: &Candidate, paths: &[Path], fragile: &BTreeSet<u16>) -> Vec<Candidate> {
-        let sample = self.sample;
-        let spares =
-            |own: &Candidate, path: Path| sample.unspared(&sample.lost(own, path), fragile).is_empty();
-        if paths.iter().all(|&path| spares(cascade, path)) {
-            return vec![cascade.clone()];
-        }
-        let deferring = paths.iter().fold(cascade.clone(), |own, &path| {
-            sample.deferring(&own, path, HIDDEN_MIN)
-        });
-        let watching = paths
-            .iter()
-            .try_fold(cascade.clone(), |own, &path| sample.watching(&own, path, fragile));
-        let passes = |own: &Candidate| {
-            paths
-                .iter()
-                .all(|&path| spares(own, path) && self.holds(own, path))
+    /// Counted on source files. `path` says which of the tests has proved the cascade.
+    pub(crate) fn classes(&self, cascade: &Candidate, path: Path) -> Option<ClassCheck> {
+        let Some((trial, guarded)) = self.guards.get(usize::from(path == Path::Converted)) else {
+            let lost = self.sample.lost(cascade, Path::Source);
+            return Some(self.sample.rule.as_ref()?.released_check(&lost, self.z()));
         };
-        [deferring].into_iter().chain(watching).filter(passes).collect()
+        guarded.check(trial, trial.images()?, cascade)
     }
 
-    fn z(&self) -> f64 {
-        shared_z(self.sample.sequences())
-    }
-
-    /// On source files.
-    pub(crate) fn classes(&self, cascade: &Candidate) -> Option<ClassCheck> {
-        Some(
-            self.sample
-                .rule
-                .as_ref()?
-                .check(&self.sample.lost(cascade, Path::Source), self.z()),
-        )
+    /// For a result of [`Proof::fastest`].
+    pub(crate) fn protection(&self, chosen: Option<(&Candidate, Path)>) -> Option<Protection> {
+        let (cascade, path) = chosen.unzip();
+        let Some((trial, guarded)) = self.guards.get(usize::from(path == Some(Path::Converted))) else {
+            return Some(self.sample.rule.as_ref()?.released_protection());
+        };
+        guarded.protection(trial, trial.images()?, cascade)
     }
 
     /// The class that stands in the way of the fastest of these cascades whose overall loss is allowed, if that clearly beats `speedup`.
@@ -257,19 +310,14 @@ impl<'a> Proof<'a> {
         let (fastest, own) = allowed
             .map(|cascade| (cascade, self.sample.speedup(cascade, Path::Source)))
             .max_by(|a, b| a.1.total_cmp(&b.1))?;
-        self.classes(fastest)?
+        self.classes(fastest, Path::Source)?
             .obstacle()
             .filter(|_| own * WORTHWHILE >= speedup)
             .cloned()
     }
 
     pub(crate) fn paired(&self, cascade: &Candidate, path: Path) -> Option<Paired> {
-        let sample = self.sample;
-        Some(self.request.paired(
-            &[&sample.judged(cascade, path)?],
-            &[&sample.lasts[0].judged],
-            &sample.groups,
-        ))
+        paired(self.sample, self.request, cascade, path)
     }
 
     pub(crate) fn loss_max(&self, cascade: &Candidate, path: Path) -> f64 {

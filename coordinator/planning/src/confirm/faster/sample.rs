@@ -7,13 +7,12 @@ use imgcalc_shared::task::{Answers, Bits, ModelAnswer, StepCost};
 
 use super::price::Usage;
 use crate::confirm::cascade::{Cascade, Step, right};
+use crate::confirm::guard::{Images, Miss};
 use crate::confirm::paired::Score;
 use crate::confirm::recall::{ClassRule, Loss};
 
 /// An answer that a cascade corrects makes up for this much of one that it spoils. The choice among many cascades favours lucky ones.
 const GAIN_WEIGHT: f64 = 0.8;
-/// A class is watched only if students keep this share of it anyway. Otherwise, new images would get past the threshold that a few have set.
-const SEEN_MIN: f64 = 0.5;
 
 /// All lists have the order of [`Answers::Classes`].
 pub(crate) struct Sample {
@@ -21,6 +20,8 @@ pub(crate) struct Sample {
     pub(crate) images: Vec<u32>,
     /// Their labels; where there is none, the model's answer.
     pub(crate) truth: Vec<ModelAnswer>,
+    /// Whether a changed answer that equals the truth is known to be right.
+    pub(crate) has_class_labels: bool,
     pub(crate) groups: Vec<u32>,
     /// `None` unless classes are protected.
     pub(crate) rule: Option<ClassRule>,
@@ -108,7 +109,7 @@ impl Sample {
     }
 
     /// Converted files hold the values of a full decoding.
-    fn student(&self, at: usize, path: Path) -> &StepAnswers {
+    pub(super) fn student(&self, at: usize, path: Path) -> &StepAnswers {
         let on_pixels = self.students_on_pixels.get(at).filter(|_| path != Path::Source);
         on_pixels.unwrap_or(&self.students[at])
     }
@@ -126,7 +127,7 @@ impl Sample {
     }
 
     /// The step that answers an image. The students are numbered from 0, and the last step follows them.
-    pub(super) fn answering(&self, cascade: &Candidate, path: Path, image: usize) -> usize {
+    pub(crate) fn answering(&self, cascade: &Candidate, path: Path, image: usize) -> usize {
         for (step, &at) in cascade.students.iter().enumerate() {
             let student = self.student(at, path);
             let confidence = student.confidences[image];
@@ -205,19 +206,50 @@ impl Sample {
         (0..=cascade.students.len()).flat_map(of_step).copied().collect()
     }
 
-    /// Whether the guard of the classes lets the cascade pass.
+    /// The same with the answer that each of those images gets.
+    pub(super) fn misses(&self, cascade: &Candidate, path: Path, is_earlier: bool) -> Vec<Miss<'_>> {
+        let miss = |loss: Loss| {
+            let step = self.answering(cascade, path, loss.image);
+            let answer = &self.step(cascade, path, step).said[loss.image];
+            let truth = &self.truth[loss.image];
+            Miss {
+                loss,
+                is_earlier,
+                is_correction: self.has_class_labels && answer == truth,
+                answer: (step < cascade.students.len()).then_some(answer),
+            }
+        };
+        self.lost(cascade, path).into_iter().map(miss).collect()
+    }
+
+    /// The classes for which the cascade will probably not hold.
+    fn endangered(&self, cascade: &Candidate, path: Path) -> BTreeSet<u16> {
+        let Some(rule) = &self.rule else {
+            return BTreeSet::new();
+        };
+        let mut classes = rule.endangered(&self.lost(cascade, path));
+        // Students can still be repaired after their test, so they need less caution.
+        if !rule.is_released && !cascade.students.is_empty() {
+            let images = Images {
+                tested: rule,
+                earlier: None,
+                further: None,
+            };
+            classes.retain(|&class| rule.is_named(class));
+            classes.extend(images.suspects(&self.misses(cascade, path, false)).keys());
+        }
+        classes
+    }
+
     pub(crate) fn spares_classes(&self, cascade: &Candidate, path: Path) -> bool {
-        self.rule
-            .as_ref()
-            .is_none_or(|rule| rule.endangered(&self.lost(cascade, path)).is_empty())
+        self.endangered(cascade, path).is_empty()
     }
 
     /// The same cascade, which also defers each answer behind which students hide this many independent images of endangered classes.
     pub(crate) fn deferring(&self, cascade: &Candidate, path: Path, images_min: usize) -> Candidate {
         let mut wider = cascade.clone();
-        let Some(rule) = &self.rule else { return wider };
         let lost = self.lost(cascade, path);
-        let endangered = rule.endangered(&lost);
+        let endangered = self.endangered(cascade, path);
         let mut hidden: BTreeMap<&ModelAnswer, BTreeSet<u32>> = BTreeMap::new();
         for &Loss { image, .. } in lost.iter().filter(|loss| endangered.contains(&loss.class)) {
             if let Some(&at) = cascade.students.get(self.answering(cascade, path, image)) {
@@ -231,51 +263,6 @@ impl Sample {
         hidden.retain(|_, groups| groups.len() >= images_min);
         wider.deferred.extend(hidden.into_keys().cloned());
         wider
-    }
-
-    /// The classes among these losses for which the guard objects. The `fragile` ones get its stricter rule.
-    pub(super) fn unspared(&self, lost: &[Loss], fragile: &BTreeSet<u16>) -> BTreeSet<u16> {
-        let Some(rule) = &self.rule else {
-            return BTreeSet::new();
-        };
-        let mut classes = rule.endangered(lost);
-        classes.extend(fragile.iter().filter(|&&class| !rule.keeps(class, lost)));
-        classes
-    }
-
-    /// The same cascade, which watches each [unspared](Sample::unspared) class up to the least confidence that spares it. `None` if
-    /// too few of its lost images have it as their second guess, or if the students overlook it.
-    pub(super) fn watching(
-        &self,
-        cascade: &Candidate,
-        path: Path,
-        fragile: &BTreeSet<u16>,
-    ) -> Option<Candidate> {
-        let doubt = |loss: &Loss| {
-            let at = cascade.students.get(self.answering(cascade, path, loss.image))?;
-            let student = self.student(*at, path);
-            (*student.second_guesses.get(loss.image)? == loss.class).then(|| student.confidences[loss.image])
-        };
-        let mut watched: BTreeMap<u16, f32> = cascade.watched.iter().copied().collect();
-        let mut lost = self.lost(cascade, path);
-        loop {
-            let unspared = self.unspared(&lost, fragile);
-            if unspared.is_empty() {
-                return Some(Candidate {
-                    watched: watched.into_iter().collect(),
-                    ..cascade.clone()
-                });
-            }
-            for class in unspared {
-                if self.rule.as_ref()?.kept_share(class, &lost) < SEEN_MIN {
-                    return None;
-                }
-                let own = |loss: &Loss| (loss.class == class).then(|| doubt(loss)).flatten();
-                let least = lost.iter().filter_map(own).min_by(f32::total_cmp)?;
-                lost.retain(|loss| own(loss).is_none_or(|confidence| confidence > least));
-                watched.insert(class, least);
-            }
-        }
     }
 
     /// [`Sample::risk`], unless the students change so few answers that it will probably be lower on new images. The model may have

@@ -4,6 +4,7 @@ mod buckets;
 mod choice;
 mod classes;
 mod faster;
+mod finalists;
 mod measure;
 mod rounds;
 mod runs;
@@ -12,14 +13,14 @@ mod speedup;
 mod students;
 
 use super::judge::OfModel;
-use super::{Confirming, Finalists, Nets, Pending, Sides};
+use super::{Confirming, Finalists, Nets, Pending, Sides, all};
 use crate::confirm::Goal;
 use crate::confirm::curve::EqualAccuracy;
 use crate::confirm::model::{Effect, ImageAnswers, ModelFindings, ModelSetup};
-use crate::confirm::paired::Z;
 use crate::confirm::result::{Avif, Confirmation};
 use crate::plan::Work;
 use choice::Choice;
+use finalists::FinalistRuns;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
@@ -70,6 +71,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     );
     let other_margins = choice.other_margins(&mut runner)?;
     let tested = tested?;
+    let choosing = all(finalists.iter().map(|&name| choice::as_stored(&mut runner, name)))?;
     let storages = [&[Storage::Files(Files::Source)], &finalists[..]].concat();
     let step = ModelStep::Time {
         storages,
@@ -100,15 +102,24 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     let mut order = Vec::from_iter(0..finalists.len());
     order.sort_by(|&a, &b| choice.safer(finalists[a], finalists[b]));
     let bytes = Vec::from_iter(runs.iter().map(|run| run.bytes()));
-    let rule = originals.class_rule(setup, request);
+    let trial = FinalistRuns {
+        setup,
+        request,
+        choosing: &choosing,
+        tested: &tested,
+    };
+    if request.proves_repairs() {
+        order.sort_by_cached_key(|&finalist| trial.is_weak(finalist));
+    }
+    let verdicts = trial.test(&order);
     let found = confirming.decide(&reference, &sides, &[order], &bytes, times, |name| {
-        let run = tested.iter().find(|run| run.storage == name);
+        let place = finalists.iter().position(|finalist| *finalist == name);
         OfModel {
             input_share: choice.input_share(name),
-            classes: rule
-                .as_ref()
-                .zip(run)
-                .map(|(rule, run)| rule.check(&run.class_losses(setup), Z)),
+            classes: place.and_then(|place| verdicts.checks.get(place).cloned()),
+            holds: place
+                .zip(verdicts.holding.as_ref())
+                .map(|(place, holding)| holding.contains(&place)),
         }
     })?;
 
@@ -133,7 +144,12 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         screened: choice.screened,
         only_shrunk: choice.only_shrunk,
         other_margins,
-        protection: rule.map(|rule| rule.protection()),
+        protection: found
+            .used()
+            .comparison
+            .as_ref()
+            .and_then(|comparison| comparison.classes.as_ref()?.protection.clone())
+            .or(verdicts.protection),
         unread: setup.unread.clone(),
         are_frames: request.terms.is_some_and(|terms| terms.are_frames),
     };

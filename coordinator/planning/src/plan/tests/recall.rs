@@ -1,6 +1,7 @@
 //! Whole builds in which a class is rare.
 
 use imgcalc_shared::model::{DetectorLoss, Kind};
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{CascadeStep, Changes, FasterStep, ModelStep, Outcome, Task};
 use std::ops::Range;
 
@@ -23,12 +24,26 @@ fn build(spec: &str) -> Build {
     build
 }
 
+/// As version 0.4 stored it.
+fn released(mut build: Build) -> Build {
+    build
+        .confirm
+        .as_mut()
+        .unwrap()
+        .terms
+        .as_mut()
+        .unwrap()
+        .proves_repairs = false;
+    build.limit_rules(Release::V0_4.ledger_format());
+    build
+}
+
 /// As version 0.3 stored it. The sums of its steps' times stand in the answer.
 fn unmeasured(mut build: Build) -> Build {
     let setup = build.model.as_mut().unwrap();
     setup.faster.as_mut().unwrap().is_measured = false;
     setup.title = None;
-    build
+    released(build)
 }
 
 /// Students, int8 and formats give the second of an image's answers in place of the first. Ordinary files change nothing.
@@ -104,11 +119,76 @@ fn speedup(spec: &str, answers: impl Fn(u32) -> [Vec<u16>; 2]) -> Speedup {
 }
 
 #[test]
-fn students_leave_the_look_alikes_of_a_rare_class_to_the_model() {
+fn a_repair_needs_images_that_did_not_suggest_it() {
+    let spec = format!("{STUDENT}\nconfirm.lose = '2%'");
+    // From 750 on, the images for choosing have none.
+    for (first, images) in [(0, 32), (750, 30)] {
+        let found = speedup(&spec, hidden(|image| image >= first && image % 100 == 0));
+        assert_eq!(found.best.unwrap().deferred, [["a"]]);
+        let protection = found.protection.unwrap();
+        let suspect = &protection.suspects()[0];
+        assert_eq!(
+            (suspect.name.as_str(), suspect.images, suspect.missed),
+            ("b", images, images.into())
+        );
+        assert!((21..30).contains(&suspect.repair.as_ref().unwrap().images));
+        assert!(protection.protected.contains(&(1, 0.8)));
+
+        let short = speedup(&spec, hidden(|image| image >= first && image % 200 == 0));
+        let protection = short.protection.unwrap();
+        assert_eq!(
+            (short.best, protection.suspects()[0].shortage),
+            (None, Some([15, 21]))
+        );
+        assert_eq!(protection.protected, []);
+    }
+}
+
+#[test]
+fn a_weak_finalist_does_not_block_a_smaller_one() {
+    let [weak, smaller] = ["q40", "q80"].map(|factor| format!("1x1-b16-square-k16-{factor}-z20"));
+    let fresh = build(&format!(
+        "confirm = {{ trainings = 0, formats = ['{weak}', '{smaller}'] }}"
+    ));
+    // From 750 on, only the test shows the weakness.
+    for first in [0, 750] {
+        let made_up = |task: &Task| {
+            let mut result = outcome(task);
+            if let (Task::Model(task), Outcome::Compared(found)) = (task, &mut result)
+                && let ModelStep::Compare { storages, .. } = &task.step
+            {
+                for (row, storage) in found.rows.iter_mut().zip(storages) {
+                    let is_weak = storage.to_string() == weak;
+                    let changed = task
+                        .images
+                        .clone()
+                        .filter(|image| is_weak && *image >= first && image % 50 == 0);
+                    row.changed = changed.map(|image| (image, vec![1])).collect();
+                    row.distance = if is_weak { 0.1 } else { 0.2 };
+                }
+            }
+            Some(result)
+        };
+        let decided = |build: &Build| run_with(build, |_| 0, made_up).0.findings.confirmation.unwrap();
+        let found = decided(&fresh);
+        assert_eq!(
+            (&found.format.name.to_string(), found.comparison.decision),
+            (&smaller, Decision::Holds)
+        );
+        assert_eq!(found.order[0].to_string() == weak, first > 0);
+        assert_eq!(
+            decided(&released(fresh.clone())).comparison.decision,
+            Decision::Fails
+        );
+    }
+}
+
+#[test]
+fn a_stored_build_s_students_leave_the_look_alikes_of_a_rare_class_to_the_model() {
     // From 750 on, the images for choosing have none.
     for first in [0, 750] {
         let rare = || hidden(|image| image >= first && image % 200 == 0);
-        let found = speedup(STUDENT, rare());
+        let found = findings(&released(build(STUDENT)), rare()).faster.unwrap();
         let best = found.best.unwrap();
         assert_eq!(best.deferred, [["a"]]);
         assert_eq!((best.steps[1].answers, best.on_source.changed), (0.105, 0.0));
@@ -125,7 +205,7 @@ fn students_leave_the_look_alikes_of_a_rare_class_to_the_model() {
 }
 
 #[test]
-fn a_class_that_students_mostly_see_is_watched_and_one_that_they_overlook_is_not() {
+fn in_a_stored_build_a_class_that_students_mostly_see_is_watched_and_one_that_they_overlook_is_not() {
     // They take b for a in one test image of 200, and are as sure of as many images of a. They are less sure of a tenth of all.
     let is_lost = |image: u32| image >= 750 && image.is_multiple_of(200);
     let doubt = |row: &mut Changes, images: Range<u32>| {
@@ -147,7 +227,7 @@ fn a_class_that_students_mostly_see_is_watched_and_one_that_they_overlook_is_not
                 hidden(is_lost)(image)
             }
         };
-        findings_with(&build(STUDENT), answers, doubt)
+        findings_with(&released(build(STUDENT)), answers, doubt)
             .faster
             .unwrap()
             .best
@@ -242,13 +322,13 @@ fn a_named_class_needs_its_images_and_others_with_few_are_unprotected() {
         }
     };
     let named = format!("{STUDENT}\nconfirm = {{ protect = 'B', recall = '95%' }}");
-    let short = speedup(&named, seen(58));
+    let short = speedup(&named, seen(62));
     let lacking = &short.protection.unwrap().lacking[0];
     assert_eq!(
         (short.best, lacking.images, lacking.images_needed),
-        (None, 58, 59)
+        (None, 62, 63)
     );
-    let enough = speedup(&named, seen(59));
+    let enough = speedup(&named, seen(63));
     assert!(enough.best.is_some());
     assert_eq!(
         enough.protection.unwrap().protected,
@@ -258,6 +338,13 @@ fn a_named_class_needs_its_images_and_others_with_few_are_unprotected() {
     let unnamed = speedup(STUDENT, seen(13));
     assert!(unnamed.best.is_some());
     assert_eq!(unnamed.protection.unwrap().unprotected, ["b"]);
+    assert!(
+        speedup(STUDENT, seen(0))
+            .protection
+            .unwrap()
+            .unprotected
+            .is_empty()
+    );
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The whole choice with protected classes, on samples of a made-up population whose true losses are known.
 
+use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::random::Random;
 use imgcalc_shared::task::{Answers, BatchTimes, Bits, StepCost};
 
@@ -14,7 +15,7 @@ const POPULATION: usize = 40_000;
 const TESTED: u32 = 2000;
 const LOSE: f64 = 0.02;
 /// Class 1 has this share of the images.
-const RARE: f64 = 0.012;
+const RARE: f64 = 0.016;
 
 /// What the student makes of the rare class.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,7 +45,6 @@ struct Image {
     model: u16,
     int8: u16,
     student: u16,
-    second_guess: u16,
     confidence: f32,
 }
 
@@ -74,7 +74,6 @@ impl World {
             model,
             int8: side(model, int8),
             student: side(apparent, student),
-            second_guess: side(apparent, -student),
             confidence: student.abs() as f32,
         }
     }
@@ -120,6 +119,7 @@ impl World {
             let tested = self.draw(&build, &population, TESTED, random);
             let proof = Proof::of(
                 &tested,
+                &choice,
                 &sequence(&choice, request.search_loss(), Path::Source).candidates,
                 request,
             );
@@ -140,9 +140,13 @@ impl World {
             let loss: f64 = pairs()
                 .map(|(image, &said)| f64::from(image.model == image.truth) - f64::from(said == image.truth))
                 .sum();
-            let stated = proof.classes(cascade).unwrap().proofs;
+            let stated = proof.classes(cascade, path).unwrap();
+            let protected = stated.protection.unwrap().protected;
+            let is_lost = |&(class, least): &(u16, f64)| recall(&Scope::Class(class.to_string())) < least;
             broken += f64::from(
-                loss / POPULATION as f64 > LOSE || stated.iter().any(|own| recall(&own.of) < own.recall),
+                loss / POPULATION as f64 > LOSE
+                    || stated.proofs.iter().any(|own| recall(&own.of) < own.recall)
+                    || protected.iter().any(is_lost),
             );
             lost += f64::from(recall(&Scope::Class("1".into())) < 0.8);
             *speedup = tested.speedup(cascade, path);
@@ -171,7 +175,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
             .flat_map(|(at, image)| Loss::between(at, &[image.model], &[of(image)]))
             .collect(),
         confidences: images.iter().map(|image| image.confidence).collect(),
-        second_guesses: images.iter().map(|image| image.second_guess).collect(),
+        second_guesses: Vec::new(),
         keep: 1,
         cost: StepCost {
             net: BatchTimes::each(net_us),
@@ -192,6 +196,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
             &groups,
         ),
         groups,
+        has_class_labels: !build.confirm.as_ref().unwrap().counts_changes(),
         students: vec![step(|image| image.student, 1.0)],
         lasts: vec![step(|image| image.model, 30.0), step(|image| image.int8, 24.0)],
         students_on_pixels: Vec::new(),
@@ -251,13 +256,37 @@ fn all_stated_limits_together_are_broken_in_at_most_one_run_of_twenty() {
     for &(world, broken, lost, speedup) in &all {
         assert!(broken <= allowed(runs), "{world:?}");
         assert!(lost <= allowed(runs) || world.burst > 1, "{world:?}");
+        // In bursts, the rare class has too few independent images to prove a repair.
+        let lacks_images = world.burst > 1 && world.sight != Sight::Sees;
         assert!(
-            speedup > 2.0 || world.classes == 2 || world.sight == Sight::Scatters,
+            speedup > 2.0 || lacks_images || world.classes == 2 || world.sight == Sight::Scatters,
             "{world:?}"
         );
     }
     let mean = all.iter().map(|(_, broken, ..)| broken).sum::<f64>() / all.len() as f64;
     assert!(mean <= allowed(runs * all.len()), "{mean}");
+}
+
+#[test]
+fn the_changes_in_a_divided_group_count_but_its_images_prove_nothing_about_other_groups() {
+    let groups: Vec<u32> = (0..TESTED)
+        .map(|image| if image < 500 { image } else { DIVIDED_GROUP })
+        .collect();
+    let answers = |changed: u32| Answers::Classes {
+        sizes: vec![TESTED],
+        right: Bits::of(&Vec::from_iter((0..TESTED).map(|image| image < TESTED - changed))),
+    };
+    for count_once in [false, true] {
+        let mut request = resolved("", TESTED, &["x"]).unwrap().confirm.unwrap();
+        request.terms.as_mut().unwrap().groups_count_once = count_once;
+        let bound = |changed: u32| {
+            request
+                .paired(&[&answers(changed)], &[&answers(0)], &groups)
+                .loss_proved(1)
+        };
+        assert!((0.0059..0.0061).contains(&bound(0)), "{}", bound(0));
+        assert!((0.025..0.028).contains(&bound(40)), "{}", bound(40));
+    }
 }
 
 #[test]

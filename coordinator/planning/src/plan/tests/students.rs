@@ -51,6 +51,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
         }
     };
     Sample {
+        has_class_labels: is_labelled,
         students: [(1, 0.6, 3.0), (2, 0.35, 10.0), (3, 0.3, 40.0)]
             .map(&mut step)
             .into(),
@@ -75,6 +76,7 @@ fn request(is_labelled: bool) -> Confirm {
         ..testing::confirmation(&testing::build())
     };
     request.terms.as_mut().unwrap().counts_changes = !is_labelled;
+    request.terms.as_mut().unwrap().proves_repairs = true;
     request
 }
 
@@ -99,9 +101,11 @@ fn the_whole_choice_is_wrong_in_at_most_one_run_of_twenty() {
         let mut wrong = 0;
         let mut speedup = 0.0;
         for _ in 0..RUNS {
-            let candidates = sequence(&draw(200), request.search_loss(), Path::Converted).candidates;
+            let choice = draw(200);
+            let candidates = sequence(&choice, request.search_loss(), Path::Converted).candidates;
             let tested = draw(TESTED);
-            if let Some((cascade, path)) = Proof::of(&tested, &candidates, &request).fastest(false, |_| true)
+            if let Some((cascade, path)) =
+                Proof::of(&tested, &choice, &candidates, &request).fastest(false, |_| true)
             {
                 wrong += usize::from(loss(&all, cascade, Path::Source).max(loss(&all, cascade, path)) > LOSE);
                 speedup += tested.speedup(cascade, path) / RUNS as f64;

@@ -1,11 +1,12 @@
 //! A simulated folder, whose students have Gaussian scores.
 
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::predict::{Findings, Guess, Learned};
+use imgcalc_shared::predict::{Findings, Guess, Learned, draw};
 use imgcalc_shared::random::Random;
 use imgcalc_shared::task::Lesson;
 use serde_json::json;
 
+use crate::confirm::recall::Scope;
 use crate::predict::*;
 use crate::spec::folder;
 
@@ -25,6 +26,8 @@ pub(super) struct Image {
     class: u16,
     /// A student is wrong if this is below minus its separation.
     ease: f32,
+    /// The class that it looks like.
+    apparent: u16,
 }
 
 #[derive(Clone)]
@@ -34,8 +37,10 @@ pub(super) struct Setting {
     pub(super) shares: Vec<f64>,
     /// That of a student after its first training, in standard deviations.
     pub(super) separation: f32,
-    /// The class that students are sure is class 0.
-    pub(super) blind: Option<u16>,
+    /// The share of the last class that looks like another to students, and the number of the first classes that it hides behind.
+    pub(super) hidden: (f64, u64),
+    /// Whether the model fails on the images of the last class.
+    pub(super) has_errors: bool,
     pub(super) model: f64,
     pub(super) limits: Limits,
 }
@@ -45,7 +50,7 @@ pub(super) struct Folder {
     setup: ModelSetup,
     students: (Vec<Student>, Format),
     random: Random,
-    /// In a random order.
+    /// Sorted by class at first, as in a folder, so that only the draw makes a sample random.
     open: Vec<Image>,
     /// Further files without a row, which are not simulated.
     more: u64,
@@ -61,7 +66,8 @@ pub(super) fn setting(images: u64, shares: &[f64], separation: f32, lose: f64) -
         images,
         shares: shares.into(),
         separation,
-        blind: None,
+        hidden: (0.0, 1),
+        has_errors: false,
         model: MODEL,
         limits: Limits {
             lose,
@@ -108,6 +114,7 @@ impl Folder {
         self.listing = Digest::of_value(&(self.listing, images));
         self.more += images;
         self.refill();
+        self.open.sort_by_key(|image| image.class);
     }
 
     fn refill(&mut self) {
@@ -119,12 +126,29 @@ impl Folder {
             };
             let class = self.setting.shares.iter().position(is_it).unwrap_or(0) as u16;
             self.counts[usize::from(class)][0] += 1.0;
+            let (share, answers) = self.setting.hidden;
+            let is_hidden = class == self.last_class() && self.random.symmetric(0.5) + 0.5 < share;
             self.open.push(Image {
+                apparent: if is_hidden {
+                    self.random.below(answers) as u16
+                } else {
+                    class
+                },
                 class,
                 ease: self.random.normal() as f32,
             });
             self.more -= 1;
         }
+    }
+
+    fn last_class(&self) -> u16 {
+        self.counts.len() as u16 - 1
+    }
+
+    /// The share of the last class that the table keeps.
+    pub(super) fn last_recall(&self) -> f64 {
+        let [images, changed] = self.counts[usize::from(self.last_class())];
+        1.0 - changed / images
     }
 
     pub(super) fn job(&self) -> Job<'_> {
@@ -143,8 +167,8 @@ impl Folder {
     fn guess(&self, image: Image, student: &ObjectRef) -> Guess {
         let score = self.setting.separation * (0.9 + 0.1 * student.bytes as f32) + image.ease;
         let wrong = (image.class + 1) % self.setting.shares.len() as u16;
-        let class = if self.setting.blind == Some(image.class) {
-            0
+        let class = if image.apparent != image.class {
+            image.apparent
         } else if score < 0.0 {
             wrong
         } else {
@@ -192,13 +216,11 @@ impl Folder {
             return found;
         }
         let before = self.job().open;
-        let order = self.random.permutation(self.open.len());
-        self.open = order.into_iter().map(|at| self.open[at as usize]).collect();
-        let images: Vec<Image> = self
-            .open
-            .drain(..self.open.len().min(next.images as usize))
-            .collect();
+        let count = draw(&mut self.open, next.images as usize, self.random.next()).len();
+        let images: Vec<Image> = self.open.drain(..count).collect();
         let mut asked = 0;
+        let mut errors = 0;
+        let failing = self.setting.has_errors.then_some(self.last_class());
         for &image in &images {
             let guess = |gate: &Gate| self.guess(image, &gate.student);
             match &next.stage {
@@ -206,6 +228,13 @@ impl Folder {
                 Stage::Cascade(gate) if gate.passes(&guess(gate)) => {
                     self.counts[usize::from(image.class)][1] +=
                         f64::from(guess(gate).classes != [image.class])
+                }
+                stage if failing == Some(image.class) => {
+                    asked += 1;
+                    errors += 1;
+                    if let Stage::Prove(gate) = stage {
+                        found.guesses_for_errors.push(guess(gate));
+                    }
                 }
                 stage => {
                     asked += 1;
@@ -223,6 +252,7 @@ impl Folder {
             next.images
         };
         self.more = (before - found.answered).saturating_sub(self.open.len() as u64);
+        found.answered -= errors;
         self.refill();
         found.model = Spent {
             images: asked,
@@ -247,7 +277,7 @@ impl Folder {
                 invariance: None,
             });
             if validation.is_empty() {
-                *validation = images;
+                validation.extend(images.iter().filter(|image| failing != Some(image.class)));
             }
         }
         found
@@ -257,27 +287,36 @@ impl Folder {
         self.job().gain(0.0).unwrap().speedup
     }
 
-    /// Whether the table breaks a limit that was proved.
+    /// Whether the table breaks a limit that its summary states.
     pub(super) fn is_broken(&self) -> bool {
-        let loss = |classes: &[[f64; 2]]| {
-            classes.iter().map(|own| own[1]).sum::<f64>() / classes.iter().map(|own| own[0]).sum::<f64>()
+        let loss = |scope: &Scope| {
+            let is_counted = |class: &usize| match scope {
+                Scope::All => true,
+                Scope::Class(name) => *name == class.to_string(),
+                Scope::AllBut(name) => {
+                    *name != class.to_string()
+                        && !(self.setting.has_errors && *class == self.counts.len() - 1)
+                }
+            };
+            let sum = |side: usize| {
+                (0..self.counts.len())
+                    .filter(is_counted)
+                    .map(|class| self.counts[class][side])
+                    .sum::<f64>()
+            };
+            sum(1) / sum(0)
         };
-        let limits = &self.setting.limits;
-        let proofs = self.job().proofs();
-        let Some(check) = proofs.first().and_then(|proof| proof.classes.as_ref()) else {
-            return loss(&self.counts) > limits.lose;
-        };
-        let named = limits
-            .protect
-            .iter()
-            .flatten()
-            .map(|&class| loss(&self.counts[class.into()..=class.into()]));
-        // Class 0 is the commonest.
-        let mut recalls = [loss(&self.counts[1..])]
-            .into_iter()
-            .chain(named)
-            .zip(&check.proofs);
-        loss(&self.counts) > limits.lose || recalls.any(|(loss, proof)| loss > 1.0 - proof.recall)
+        let mut stated = vec![(Scope::All, 1.0 - self.setting.limits.lose)];
+        for proof in self.job().proofs() {
+            let proofs = proof.classes.into_iter().flat_map(|check| check.proofs);
+            stated.extend(proofs.map(|proof| (proof.of, proof.recall)));
+            let protected = proof
+                .protection
+                .into_iter()
+                .flat_map(|protection| protection.protected);
+            stated.extend(protected.map(|(class, recall)| (Scope::Class(class.to_string()), recall)));
+        }
+        stated.iter().any(|(scope, recall)| loss(scope) > 1.0 - recall)
     }
 
     pub(super) fn stages(&self) -> String {

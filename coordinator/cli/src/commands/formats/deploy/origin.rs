@@ -81,6 +81,13 @@ impl<'a> Origin<'a> {
             ("model", printable(self.setup.described())),
             ("limit", claim(&self.limit)),
         ]);
+        let protection = self
+            .classes
+            .and_then(|check| check.protection.as_ref())
+            .or(self.protection);
+        if self.setup.faster.is_some() {
+            facts.extend(classes::suspects(protection).map(|text| ("missed", text)));
+        }
         if let Some(check) = self.classes {
             facts.extend([
                 ("recall", claim(&classes::proved(check))),
@@ -94,7 +101,7 @@ impl<'a> Origin<'a> {
             model_digest: model.digest,
             lose: self.lose,
             holds: self.holds,
-            protection: self.protection,
+            protection,
             classes: self.classes,
         };
         output.print(&shown, |_| output::facts(facts))?;

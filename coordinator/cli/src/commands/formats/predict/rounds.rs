@@ -152,6 +152,10 @@ impl<'a> Rounds<'a> {
 
     /// Decides between rounds, so that no row depends on the order of the work.
     fn audit(&mut self) {
+        if let Some(faster) = &self.answerer.faster {
+            let refuted = faster.job(self.table).refuted_rounds();
+            self.table.reopen_unproved(&refuted);
+        }
         let package = &self.answerer.package;
         self.run.alarm = package
             .students

@@ -139,6 +139,7 @@ fn packages() -> anyhow::Result<(Vec<u8>, Vec<u8>)> {
             takes_converted: false,
             deferred: Vec::new(),
             watched: Vec::new(),
+            calibrations: Vec::new(),
             protected: Vec::new(),
             scaled_jpeg: true,
             recall: None,

@@ -2,7 +2,7 @@
 //!
 //! Candidates are ranked and compared while all store what a format does. Whether files qualify is decided as they will be stored.
 
-use super::runs::Runner;
+use super::runs::{Run, Runner};
 use crate::confirm::Goal;
 use crate::confirm::curve::{filled, rising};
 use crate::confirm::field::{Candidate, model_files, nearly_lossless};
@@ -339,6 +339,14 @@ impl Choice {
         };
         Ok(margins.into_iter().filter_map(smallest).collect())
     }
+}
+
+/// The run of a finalist on the images for choosing, as it will be stored.
+pub(super) fn as_stored<'a>(runner: &mut Runner<'_, '_, 'a>, name: Storage) -> Result<Run<'a>, Pending> {
+    let model = &runner.setup.model;
+    let is_whole = model.whole_files && name.format().is_none();
+    let model = if is_whole { model } else { &model.like_formats() };
+    Ok(runner.compare(model, &[name], runner.first(u32::MAX))?.remove(0))
 }
 
 fn by_distance(a: &Effect, b: &Effect) -> Ordering {

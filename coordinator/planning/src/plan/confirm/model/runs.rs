@@ -18,6 +18,9 @@ use imgcalc_shared::training::Measure;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// Students are calibrated on about so many of the tested images. Their scores are kept in the ledger.
+const CALIBRATING_IMAGES: u32 = 1024;
+
 pub(super) struct Runner<'c, 'd, 'a> {
     pub(super) confirming: &'c mut Confirming<'d, 'a>,
     pub(super) setup: &'a ModelSetup,
@@ -146,10 +149,23 @@ impl<'a> Runner<'_, '_, 'a> {
         all(images.clone().step_by(each as usize).map(|first| {
             self.outcome(
                 model,
-                step.clone(),
+                self.with_scores(step.clone(), first),
                 first..images.end.min(first.saturating_add(each)),
             )
         }))
+    }
+
+    /// Lets the test of students record their scores, if the task that starts at image `first` is among its first ones.
+    fn with_scores(&self, mut step: ModelStep, first: u32) -> ModelStep {
+        if let ModelStep::Faster(FasterStep::Compare { steps, scores, .. }) = &mut step {
+            *scores = self.confirming.request.proves_repairs()
+                && self.setup.model.has_probabilities()
+                && matches!(steps.first(), Some(CascadeStep::ScaledStudent(_)))
+                && first
+                    .checked_sub(self.setup.first_tested)
+                    .is_some_and(|nth| nth < CALIBRATING_IMAGES);
+        }
+        step
     }
 
     pub(super) fn probe(&mut self) -> Result<Vec<&'a Probed>, Pending> {
@@ -201,6 +217,7 @@ impl<'a> Runner<'_, '_, 'a> {
             groups: self.groups(&images),
             annotated: self.annotated(),
             by_class: self.is_by_class(),
+            scores: false,
         });
         self.runs(&self.setup.model.like_formats(), &step, &storages, passes, images)
     }

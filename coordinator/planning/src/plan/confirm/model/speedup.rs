@@ -2,7 +2,7 @@
 
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::model::Answer;
+use imgcalc_shared::model::{Answer, Calibration, Model};
 use imgcalc_shared::task::{Answers, Bits, Cascade, LastStep, ModelAnswer, StepCost};
 use std::collections::BTreeSet;
 
@@ -75,19 +75,22 @@ pub(super) fn of(
     let order = for_table
         .filter(|_| has_table)
         .unwrap_or_else(|| sequence(&choice, request.search_loss(), path));
-    let proof = Proof::of(&tested, &order.candidates, request);
+    // The choice without the rule shows what the classes cost.
+    let rule = choice.rule.take();
+    let risk = if has_table {
+        CHANGES_PER_LOSS * request.lose
+    } else {
+        request.search_loss()
+    };
+    let unguarded = rule.as_ref().map(|_| sequence(&choice, risk, path));
+    choice.rule = rule;
+    let proof = Proof::of(&tested, &choice, &order.candidates, request);
     let proved = |(cascade, path)| steps.proved(runner, &tested, &proof, runs, cascade, path);
     let fastest = proof.fastest(prefers_converted, |_| true);
     let best = fastest.map(proved);
-    // The choice without the rule shows what the classes cost.
-    let obstacle = choice.rule.take().and_then(|_| {
-        let risk = if has_table {
-            CHANGES_PER_LOSS * request.lose
-        } else {
-            request.search_loss()
-        };
+    let obstacle = unguarded.and_then(|order| {
         let speedup = best.as_ref().map_or(1.0, |best| best.on_source.speedup);
-        proof.obstacle(&sequence(&choice, risk, path).candidates, speedup)
+        proof.obstacle(&order.candidates, speedup)
     });
     let suits_drop_in = |cascade: &Candidate| {
         steps.lasts[cascade.last].shrink.is_none()
@@ -120,7 +123,7 @@ pub(super) fn of(
         }),
         has_earlier_students: faster.earlier.is_some(),
         obstacle,
-        protection: tested.rule.as_ref().map(ClassRule::protection),
+        protection: proof.protection(fastest),
         at_full_size: proof
             .fastest(prefers_converted, |cascade| needs_other && suits_drop_in(cascade))
             .map(proved),
@@ -278,7 +281,34 @@ impl Steps {
             rule: ClassRule::new(setup, request, &had, &groups),
             groups,
             truth,
+            has_class_labels: !request.counts_changes() && setup.model.has_probabilities(),
         }
+    }
+
+    /// For each student, from the tested images that it answers. Empty if their scores were not recorded.
+    fn calibrations(
+        &self,
+        model: &Model,
+        tested: &Sample,
+        runs: &[Run],
+        cascade: &Candidate,
+    ) -> Vec<Calibration> {
+        let scores = |run: usize| Vec::from_iter(runs[run].rows.iter().flat_map(|row| &row.scores));
+        let of_model = scores(self.files.len());
+        if of_model.is_empty() {
+            return Vec::new();
+        }
+        let fit = |(step, &student): (usize, &usize)| {
+            let of_student = scores(student);
+            let answered =
+                (0..tested.images.len()).filter(|&at| tested.answering(cascade, Path::Source, at) == step);
+            let places = answered.map(|at| (tested.images[at] - runs[0].images.start) as usize);
+            Calibration::fit(
+                model,
+                places.filter_map(|at| Some([&of_student.get(at)?[..], &of_model.get(at)?[..]])),
+            )
+        };
+        cascade.students.iter().enumerate().map(fit).collect()
     }
 
     fn proved(
@@ -345,6 +375,7 @@ impl Steps {
                 threshold: cascade.threshold,
                 deferred: cascade.deferred.iter().cloned().collect(),
                 watched: cascade.watched.clone(),
+                calibrations: self.calibrations(&setup.model, tested, runs, cascade),
                 scaled_jpeg: !tested.students_on_pixels.is_empty() && !cascade.students.is_empty(),
                 last: self.lasts[cascade.last].clone(),
             },
@@ -363,7 +394,7 @@ impl Steps {
                 lost: lost as u32,
                 images: all as u32,
             }),
-            classes: proof.classes(cascade),
+            classes: proof.classes(cascade, faster_path),
             deferred: cascade
                 .deferred
                 .iter()
