@@ -61,6 +61,11 @@ impl<'a> StoredBatch<'a> {
 
     /// The median time to read it, in µs for each of its `images`.
     pub(in crate::stages) fn read_us(&self, steady: &Steady, images: u32) -> Result<f64, Failure> {
+        Ok(Timing::of(self.read_times_us(steady)?, images).median_us)
+    }
+
+    /// The times of a few reads of the whole batch, in µs.
+    pub(in crate::stages) fn read_times_us(&self, steady: &Steady) -> Result<Vec<f64>, Failure> {
         let begin = Instant::now();
         let mut times_us = Vec::new();
         while times_us.len() < READS_MIN || times_us.len() < READS_MAX && begin.elapsed() < steady.limit {
@@ -68,6 +73,6 @@ impl<'a> StoredBatch<'a> {
             self.read()?;
             times_us.push(1e6 * start.elapsed().as_secs_f64());
         }
-        Ok(Timing::of(times_us, images).median_us)
+        Ok(times_us)
     }
 }

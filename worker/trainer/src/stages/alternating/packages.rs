@@ -8,12 +8,17 @@ use crate::stages::steady::Steady;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_data::Base;
 use imgcalc_shared::dataset::Manifest;
-use imgcalc_shared::profile::{InferenceTime, class_has_gpu};
+use imgcalc_shared::profile::{InferenceTime, Timing, class_has_gpu};
 use imgcalc_shared::task::{AlternatingTask, Failure, Storage};
 use imgcalc_shared::training::Net;
 use imgcalc_worker::onnx_runtime;
+use imgcalc_worker::stages::clocks::Counters;
 use imgcalc_worker::stages::sample::{Transformed, as_files, sample};
 use std::collections::BTreeMap;
+use std::time::Instant;
+
+/// A machine counts as busy if other work takes this share of the time.
+const BUSY_SHARE: f64 = 0.1;
 
 /// The rows of the task; `None` if the engine has to run its nets.
 pub(super) fn times(
@@ -70,10 +75,16 @@ pub(super) fn times(
     }
 
     let mut rows = vec![Vec::new(); pairs.len()];
+    let mut fastest_read_us: BTreeMap<Storage, f64> = BTreeMap::new();
+    let counters = Counters::now();
+    let start = Instant::now();
     for round in 0..AlternatingTask::ROUNDS {
         let mut read_us = BTreeMap::new();
         for (storage, batch) in &stored {
-            read_us.insert(*storage, batch.read_us(steady, task.batch)?);
+            let times_us = batch.read_times_us(steady)?;
+            let fastest = fastest_read_us.entry(*storage).or_insert(f64::INFINITY);
+            *fastest = times_us.iter().copied().fold(*fastest, f64::min);
+            read_us.insert(*storage, Timing::of(times_us, task.batch).median_us);
         }
         for at in super::turns(round, pairs.len()) {
             stop_if_asked(observer)?;
@@ -85,6 +96,14 @@ pub(super) fn times(
                 read_us: read_us[&storage],
                 ..time
             });
+        }
+    }
+    // Other work delays a read, but adds nothing to a net's CPU time. Only the least disturbed read is then comparable with that.
+    if Counters::now().taken_since(&counters, start.elapsed()) > BUSY_SHARE {
+        for ((storage, _), row) in pairs.iter().zip(&mut rows) {
+            for time in row {
+                time.read_us = fastest_read_us[storage] / f64::from(task.batch);
+            }
         }
     }
     Ok(Some(rows))
