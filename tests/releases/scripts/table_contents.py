@@ -31,16 +31,18 @@ PACKAGE_FIELDS = {
 }
 
 
-def add_striped_images(programs: Programs) -> None:
-    """The test images have eight with stripes, which are too few to prove a repair."""
+def add_test_images(programs: Programs) -> None:
+    """Only eight test images of the inputs have stripes, which is too few to prove a repair."""
     import numpy as np
     from PIL import Image
 
     dice = np.random.default_rng(1000)
-    for number in range(16):
-        pixels = (32 * dice.integers(0, 4, (4, 4, 1)) + [110, 50, 50]).repeat(16, 0).repeat(16, 1)
-        pixels[:16, :16] += np.tile([30, 30, -30, -30], 4)[:, None]
-        file = programs.root / f"photos/test/striped-{number}.jpg"
+    tints = [(110, 50, 50), (50, 110, 50), (50, 50, 110), (110, 110, 50)]
+    for number in range(400):
+        pixels = (32 * dice.integers(0, 4, (4, 4, 1)) + tints[number % 4]).repeat(16, 0).repeat(16, 1)
+        if number % 20 == 0:
+            pixels[:16, :16] += np.tile([30, 30, -30, -30], 4)[:, None]
+        file = programs.root / f"photos/test/added-{number}.jpg"
         Image.fromarray(np.uint8(pixels)).save(file)
         os.utime(file, (MODIFIED_SECONDS, MODIFIED_SECONDS))
 
@@ -121,7 +123,7 @@ def write_answered(programs: Programs) -> None:
 
 def write(programs: Programs) -> None:
     """The programs' working directory must hold INPUTS."""
-    for step in (add_striped_images, write_builds, write_pickles, write_tables, write_student, write_answered):
+    for step in (add_test_images, write_builds, write_pickles, write_tables, write_student, write_answered):
         step(programs)
     for folder in ("data/reports", "data/logs", "crowd"):
         shutil.rmtree(programs.root / folder, ignore_errors=True)
