@@ -166,8 +166,11 @@ def pipeline(store: Folder | Bucket, key: str, images: Path, classify: Classify)
     def seconds() -> float:
         start = time.perf_counter()
         packed = store.get(key)
+        fetching = time.perf_counter() - start
+        # The rest runs on one thread without waiting, and its CPU time varies less than the wall clock's.
+        start = time.process_time()
         classify([packed[first:end] for first, end in bounds])
-        return time.perf_counter() - start
+        return fetching + time.process_time() - start
 
     return seconds
 

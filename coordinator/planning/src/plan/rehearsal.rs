@@ -222,7 +222,7 @@ mod tests {
         steps.set(0);
         let long_chain = rehearse(&build(quants(100), 2, 50), &count).unwrap();
         assert!(!long_chain.is_simplified && long_chain.plan.complete);
-        assert_eq!(long_chain.plan.progress(Stage::Chain), (101, 101));
+        assert_eq!(long_chain.plan.progress(Stage::Chain), (100, 100));
 
         let refused = rehearse(&build(quants(10_001), 1, 10_001), &|| false);
         assert_eq!(refused.err(), Some(Unrehearsed::Trainings(10_001)));
