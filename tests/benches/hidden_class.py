@@ -20,6 +20,7 @@ from publish import publish
 IMAGES = 20_000
 SIDE = 56
 CHESSBOARD = np.pad(2 * (np.indices((8, 8)).sum(0) % 2) - 1, (SIDE - 8) // 2)
+REPORTED = "images of “defect”"
 # The number of colours, the number of defects, and the allowed loss.
 INPUTS = [(9, 60, "1%"), (20, 600, "5%")]
 
@@ -64,16 +65,22 @@ def save_model(file: Path, colours: int, ballast: int) -> None:
     file.write_bytes(helper.make_model(graph, ir_version=8, opset_imports=[helper.make_opsetid("", 17)]).SerializeToString())
 
 
-def run_once(command: list[str], defects: int) -> tuple[int, bool, bool]:
+def run_once(command: list[str], defects: int, is_brief: bool) -> tuple[int, bool, bool]:
     """The kept defects, whether the summary reports missed ones, and whether a student has answered."""
     with tempfile.TemporaryDirectory() as folder:
         table = Path(folder, "answers.csv")
-        faster = json.loads(subprocess.check_output([*command, "--out", table, "--json"]))["faster"]
+        with subprocess.Popen([*command, "--out", table, "--json"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            for line in process.stderr or ():
+                if is_brief and line.startswith("the model answers the rest"):
+                    process.terminate()
+                    print(line, end="", flush=True)
+                    return defects, REPORTED in line, False
+            faster = json.loads(process.communicate()[0])["faster"]
         rows = csv.DictReader(table.read_text("utf-8-sig").splitlines())
         kept = sum(row["class"] == "defect" and int(Path(row["file"]).stem) < defects for row in rows)
     print(kept, json.dumps(faster), flush=True)
     suspects = [suspect["name"] for proof in faster["proofs"] for suspect in proof["protection"]["suspects"]]
-    return kept, "defect" in suspects or "images of “defect”" in (faster["no_students"] or ""), bool(faster["proofs"])
+    return kept, "defect" in suspects or REPORTED in (faster["no_students"] or ""), bool(faster["proofs"])
 
 
 def main() -> None:
@@ -81,6 +88,7 @@ def main() -> None:
     parser.add_argument("scratch", type=Path, help="a folder for the images and models")
     parser.add_argument("--runs", type=int, default=10)
     parser.add_argument("--ballast", type=int, default=64, help="channels; the model must take about 3 ms, or no student is trained")
+    parser.add_argument("--brief", action="store_true", help="after the first run, stop each one that leaves all images to the model")
     parser.add_argument("--publish", metavar="CHAPTER", help="keep the table for this chapter of docs/benchmarks/predict.md")
     given = parser.parse_args()
     cells = []
@@ -93,14 +101,14 @@ def main() -> None:
         names = ",".join(f"part{nth}" for nth in range(colours))
         options = f"--model-classes {names},defect --resize stretch --filter bilinear --mean 0.5 --std 1 --faster --lose {lose}"
         command = ["imgcalc", "predict", str(parts), "--model", str(model), *options.split()]
-        kept, reported, by_student = np.transpose([run_once(command, defects) for _ in range(given.runs)])
+        kept, reported, by_student = np.transpose([run_once(command, defects, given.brief and run > 0) for run in range(given.runs)])
         counts = [np.sum(kept >= 0.8 * defects), kept.min(), reported.sum(), by_student.sum()]
         cells.append([f"{colours} colours, {defects} defects, `--lose {lose}`", *map(str, counts)])
     head = ["runs that keep 80 %", "fewest defects kept", "runs that report missed defects", "runs in which a student answers"]
     print("\n".join(map(" | ".join, [["", *head], *cells])))
     if given.publish:
         table = {"title": f"{IMAGES:,} files, {given.runs} runs each", "head": head, "rows": cells}
-        publish("predict", given.publish, "tests/benches/hidden_class.py", table)
+        publish("predict", given.publish, "tests/benches/hidden_class.py" + " --brief" * given.brief, table)
 
 
 if __name__ == "__main__":

@@ -229,7 +229,10 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
             ["wide.ic", "fitted.ic"].map(|file| std::fs::read(sandbox.path(file)).unwrap());
         assert_eq!(default == fitted, is_same, "{fit}");
     }
-    let larger = by_name(&["encode", "wide.png", "--size=24", "--out=fitted.ic"]).ok();
+    image::RgbImage::new(60, 24)
+        .save(sandbox.path("colour.png"))
+        .unwrap();
+    let larger = by_name(&["encode", "colour.png", "--size=24", "--out=fitted.ic"]).ok();
     assert!(
         larger.stderr.contains("takes only files of 16x16"),
         "{}",

@@ -106,7 +106,7 @@ pub enum InputError {
 /// Why a model's outputs cannot be read as those of its kind.
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
 pub enum OutputError {
-    #[error("their shapes do not fit")]
+    #[error("their shapes do not fit, or a class is not a whole number from 0")]
     Shapes,
     #[error("their first axis must count the images; export the model for one image")]
     FirstAxis,

@@ -24,8 +24,7 @@ def test_data_frames_equal_the_command_line(client, build):
     assert len(formats) == len(expected) == 3
     for row in formats.to_dict("records"):
         assert row == expected[row["format"]]
-    *chain, control = build.trainings().query("stage == 'chain'").to_dict("records")
-    assert control["input"] == ask(client, "status", build.id)["control"]["format"]
+    chain = build.trainings().query("stage == 'chain'").to_dict("records")
     for training, link in zip(chain, ask(client, "status", build.id)["chain"], strict=True):
         assert (training["input"], training["curve"]) == (link["format"], link["curve"])
         assert all(training[name] == expected[link["format"]][name] for name in ("accuracy", "time_us", "bytes"))

@@ -35,11 +35,18 @@ def followed(client, build, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def trainings(build, followed) -> dict:
-    """All trainings of the finished build, by the name of their run."""
+def trainings(build, followed) -> list:
+    """All trainings of the finished build, each with the name of its run."""
     rows = build.wait(progress=False).trainings().to_dict("records")
-    named = {f"trial-{row['trial']:.0f}" if row["stage"] == "trials" else f"{row['stage']}-{row['input']}": row for row in rows}
-    return {name.replace("/", "_"): row for name, row in named.items()}
+    names = (f"trial-{row['trial']:.0f}" if row["stage"] == "trials" else f"{row['stage']}-{row['input']}" for row in rows)
+    return [(name.replace("/", "_"), row) for name, row in zip(names, rows, strict=True)]
+
+
+def of_run(trainings: list, name: str, curve: list) -> dict:
+    """The training with this name and these losses. A link and its control have the same name."""
+    found = [training for other, training in trainings if other == name and curve == losses(training)]
+    assert found, (name, curve)
+    return found[0]
 
 
 def losses(training: dict) -> list:
@@ -47,6 +54,7 @@ def losses(training: dict) -> list:
 
 
 def test_the_trainings_of_all_stages_are_listed_after_a_build_was_refined_and_extended(build, trainings):
+    trainings = dict(trainings)
     stages = collections.Counter(training["stage"] for training in trainings.values())
     assert stages.pop("confirm") >= 1
     assert stages == {"chain": 2, "nets": 1, "trials": 3, "baseline": 1, "final": 1}
@@ -69,7 +77,7 @@ def test_tensorboard_has_every_curve_of_a_build_that_was_followed(client, build,
         events = EventAccumulator(str(run))
         events.Reload()
         found = [(event.step, event.tensor_proto.float_val[0]) for event in events.Tensors("epoch/loss")]
-        assert found == losses(trainings[run.name.rpartition("-")[0]])
+        assert of_run(trainings, run.name.rpartition("-")[0], found)
 
 
 def test_mlflow_has_one_run_for_each_training(client, build, trainings, tmp_path, monkeypatch):
@@ -83,10 +91,9 @@ def test_mlflow_has_one_run_for_each_training(client, build, trainings, tmp_path
         reader = mlflow.MlflowClient(place)
         runs = reader.search_runs([reader.get_experiment_by_name(build.id).experiment_id])
         curves = [reader.get_metric_history(run.info.run_id, "epoch_loss") for run in runs]
-    assert sorted(run.info.run_name for run in runs) == sorted(trainings)
+    assert sorted(run.info.run_name for run in runs) == sorted(name for name, _ in trainings)
     for run, curve in zip(runs, curves, strict=True):
-        training = trainings[run.info.run_name]
-        assert [(point.step, point.value) for point in curve] == losses(training)
+        training = of_run(trainings, run.info.run_name, [(point.step, point.value) for point in curve])
         assert run.data.metrics["accuracy"] == training["accuracy"]
         assert run.data.metrics.get("bytes") == (training["bytes"] if training["input"].startswith("1x1-") else None)
         assert float(run.data.params["hyper.learning_rate"]) == training["hyper"]["learning_rate"]
@@ -107,12 +114,11 @@ def test_wandb_has_one_run_for_each_training(client, build, trainings, tmp_path)
 
     assert [export(client, build, "wandb", tmp_path) for _ in range(2)] == [len(trainings), 0]
     runs = read("runs", "--summary-keys", "accuracy")["runs"]
-    assert sorted(run["name"] for run in runs) == sorted(trainings)
+    assert sorted(run["name"] for run in runs) == sorted(name for name, _ in trainings)
     for run in runs:
-        training = trainings[run["name"]]
-        assert (run["state"], run["summary"]) == ("finished", {"accuracy": training["accuracy"]})
         rows = read("history", "--run", run["run_id"], "--keys", "epoch/loss")["rows"]
-        assert [(row["_step"], row["epoch/loss"]) for row in rows] == losses(training)
+        training = of_run(trainings, run["name"], [(row["_step"], row["epoch/loss"]) for row in rows])
+        assert (run["state"], run["summary"]) == ("finished", {"accuracy": training["accuracy"]})
 
 
 def test_an_unknown_tracker_is_refused():

@@ -109,6 +109,12 @@ fn parse_as(text: &str, file: &str, numbering: Numbering) -> anyhow::Result<Vec<
             .context("its YAML has no list of `names`")?;
         return of_json(&value, numbering);
     }
+    ensure!(
+        !lines
+            .iter()
+            .any(|line| line.replace(' ', "").starts_with("item{")),
+        "it is a TensorFlow label map, which is not read; write an id and its name on each line, such as `1 cat`"
+    );
     Ok(of_table(text, ends_in(file, &["csv", "tsv"]), numbering)?
         .or_else(|| without_numbers(&lines, numbering))
         .unwrap_or_else(|| lines.into_iter().map(String::from).collect()))
@@ -327,7 +333,8 @@ fn without_numbers(lines: &[&str], numbering: Numbering) -> Option<Vec<String>> 
         numbering,
     )
     .ok()
-    .filter(|names| are_distinct(names))
+    // Ids start at 0 or 1. Larger numbers belong to the names, as in `30 zone`.
+    .filter(|names| are_distinct(names) && names.iter().take(2).any(|name| !name.is_empty()))
 }
 
 /// Allows a few repeated names, because ImageNet has two cranes.
@@ -448,6 +455,7 @@ mod tests {
                 ["", "cat", "", "hot dog"]
             );
         }
+        assert_eq!(parse("50 limit\n30 zone", "a.txt").unwrap().by_id, None);
         assert_eq!(parse("0,a\n2,b", "a.csv").unwrap().in_order, None);
         for text in ["name,images\ncat,40\ndog,70", "30 km/h\n50 km/h"] {
             assert_eq!(parse(text, "a.csv").unwrap().by_id, None);
@@ -487,6 +495,7 @@ mod tests {
             ("a.json", r#"{"model_type": "vit"}"#, "id2label"),
             ("a.txt", "[\"a\",\n\"b\"", "not valid JSON"),
             ("a.csv", "id,name\n0,a,b\n1,c", "in quotes"),
+            ("a.pbtxt", "item {\n id: 1\n name: 'cat'\n}", "label map"),
             ("a.csv", "a,b\nc,d", "several columns"),
         ] {
             let why = parse(text, file).unwrap_err().to_string();

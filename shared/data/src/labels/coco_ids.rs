@@ -53,6 +53,12 @@ struct Annotation {
 }
 
 impl Image {
+    /// Whether both it and this file name a folder, and not the same.
+    pub(crate) fn has_other_folder(&self, file: &str) -> bool {
+        let [stated, found] = [self.name(), file].map(|name| name.rsplit(['/', '\\']).nth(1));
+        stated.zip(found).is_some_and(|(stated, found)| stated != found)
+    }
+
     fn name(&self) -> &str {
         [&self.file_name, &self.coco_url, &self.filename]
             .into_iter()

@@ -20,6 +20,8 @@ pub const FULL_MASKS: &str = "full_masks";
 const UNKNOWN_IMAGES: &str = "images that are not in --labels, and are left out of the COCO results";
 const UNKNOWN_CLASSES: &str =
     "objects whose class has no category of its own in --labels, and that are left out of the COCO results";
+const OTHER_FOLDERS: &str =
+    "images that --labels has in another folder, and that got its id because the files have the same name";
 const OTHER_SIZES: &str =
     "images whose upright size is not that in --labels, so that their boxes do not fit the annotations";
 
@@ -58,6 +60,9 @@ impl CocoIds {
             mismatches.add(UNKNOWN_IMAGES, name);
             return None;
         };
+        if image.has_other_folder(name) {
+            mismatches.add(OTHER_FOLDERS, name);
+        }
         let differs = |stated: &Value, side: &str| {
             stated
                 .as_f64()

@@ -11,6 +11,8 @@ use imgcalc_shared::model::{Kind, Model, Parts};
 
 /// Objects below the threshold are listed only until an image has this many, as in YOLO. All others are always listed.
 const LISTED_MAX: usize = 300;
+/// The share of the picture by which a box's edges may be out of order, or its start beyond the picture.
+const SLACK: f32 = 0.02;
 
 /// An object before non-maximum suppression, with the values of its part.
 struct Candidate {
@@ -39,10 +41,22 @@ pub(super) fn read(
     if !all.iter().all(|one| one.object.score <= 1.01) {
         return Err(OutputError::Score);
     }
-    if are_most(|edges| edges.sides().iter().any(|side| *side < 0.0)) {
+    // These kinds list only a few objects, and clipping would drop such a one without a word.
+    let is_any_listed = |is_odd: fn(Edges) -> bool| {
+        let mut counted = all
+            .iter()
+            .filter(|candidate| f64::from(candidate.object.score) >= model.threshold);
+        matches!(model.kind, Kind::Torchvision | Kind::YoloNms)
+            && counted.any(|candidate| is_odd(candidate.object.edges))
+    };
+    if are_most(|edges| edges.sides().iter().any(|side| *side < 0.0))
+        || is_any_listed(|edges| edges.sides().iter().any(|side| *side < -SLACK))
+    {
         return Err(OutputError::Corners);
     }
-    if are_most(|edges| edges.0[2].min(edges.0[3]) > SHARE_MAX) {
+    if are_most(|edges| edges.0[2].min(edges.0[3]) > SHARE_MAX)
+        || is_any_listed(|edges| edges.0[0].max(edges.0[1]) > 1.0 + SLACK)
+    {
         return Err(OutputError::Outside);
     }
     // Clipping can leave a single box without an area.
@@ -98,6 +112,11 @@ fn candidates(
     let in_pixels =
         |edges: [f32; 4]| std::array::from_fn(|at| edges[at] / [size.width, size.height][at % 2] as f32);
     let score_min = model.score_min();
+    // Rows that only fill the array often have the class -1.
+    let scored = |class: f32, score: f32| {
+        (class.fract() == 0.0 && (class >= 0.0 || f64::from(score) < score_min))
+            .then_some((class as u16, score))
+    };
     let mut found = Vec::new();
     let mut add = |(class, score): (u16, f32), edges: [f32; 4], rest: &[f32]| {
         if f64::from(score) >= score_min && (model.detected.is_empty() || model.detected.contains(&class)) {
@@ -136,7 +155,7 @@ fn candidates(
         {
             for (at, own) in boxes.as_chunks().0.iter().enumerate() {
                 let rest = outputs.last()?.get(at * more..(at + 1) * more)?;
-                add((labels[at] as u16, scores[at]), in_pixels(*own), rest);
+                add(scored(labels[at], scores[at])?, in_pixels(*own), rest);
             }
         }
         (Kind::Yolo, &[_, rows, anchors], [values, ..]) if rows > 4 + more => {
@@ -166,11 +185,7 @@ fn candidates(
                 } else {
                     in_pixels(edges)
                 };
-                add(
-                    ((class.fract() == 0.0).then_some(class as u16)?, score),
-                    edges,
-                    rest,
-                );
+                add(scored(class, score)?, edges, rest);
             }
         }
         (Kind::RtdetrScores, &[_, _, columns @ (5..)], [values]) if more == 0 => {
@@ -231,4 +246,35 @@ fn suppressed(mut all: Vec<Candidate>, model: &Model, size: Size) -> impl Iterat
     }
     let all = all.into_iter().enumerate();
     all.filter_map(move |(at, one)| kept.binary_search(&at).is_ok().then_some(one))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_shared::digest::Digest;
+    use serde_json::json;
+
+    #[test]
+    fn one_listed_object_that_cannot_be_right_is_an_error() {
+        let model = json!({
+            "digest": Digest::of(b"m"), "kind": Kind::YoloNms, "outputs": [], "size": {"height": 64, "width": 64}, "channels": 1,
+            "resize": "stretch:bilinear", "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5,
+        });
+        let model: Model = serde_json::from_value(model).unwrap();
+        for (second, expected) in [
+            ([0.0, 0.0, 0.0, 0.0, 0.0, -1.0], None),
+            ([8.0, 8.0, 20.0, 20.0, 0.9, -1.0], Some(OutputError::Shapes)),
+            ([40.0, 8.0, 20.0, 20.0, 0.9, 1.0], Some(OutputError::Corners)),
+            ([80.0, 8.0, 200.0, 20.0, 0.9, 1.0], Some(OutputError::Outside)),
+        ] {
+            let values = [[8.0, 8.0, 20.0, 20.0, 0.9, 0.0], second].concat();
+            let array = Array {
+                name: "output".into(),
+                shape: vec![1, 2, 6],
+                values: values.clone(),
+                element: crate::model::outputs::Element::Float32,
+            };
+            assert_eq!(read(&model, &[array], &[&values], model.size).err(), expected);
+        }
+    }
 }

@@ -83,6 +83,17 @@ pub(super) fn names(kind: Kind, classes: Option<usize>, settings: &Settings) -> 
                 names.len()
             );
         }
+        if let Some(first) = names.first().filter(|_| classes.is_none()) {
+            let hint = if kind == Kind::Torchvision {
+                ", which in torchvision is the background"
+            } else {
+                ""
+            };
+            note!(
+                "its outputs do not show its classes, so check the names: {first:?} has the id 0{hint}. Empty lines do not count, and comments do; \
+                 lines such as `1 cat` give other ids"
+            );
+        }
         return Ok(names);
     };
     let used: Vec<String> = by_id.iter().filter(|name| !name.is_empty()).cloned().collect();
