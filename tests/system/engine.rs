@@ -367,7 +367,8 @@ fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
     sandbox.built("calm", &calm, &["--profile", "profile"]);
     let expected = Outcome::of(&sandbox, "calm");
     let weights = trainings::weights(&sandbox, "base");
-    assert_eq!((expected.chain.len(), weights.len()), (2, 3), "{weights:?}");
+    // Two links, their control and the training on pixels.
+    assert_eq!((expected.chain.len(), weights.len()), (2, 4), "{weights:?}");
     assert_eq!(list(&expected.chain[1]["curve"]).len() as u64, EPOCHS);
 
     let mut dice = Dice::thrown();

@@ -145,10 +145,19 @@ fn explores(sandbox: &Sandbox, jpeg: f64) {
             .all(|candidate| number(candidate, "accuracy") >= best)
             && !accurate.is_empty()
     );
-    let near = explore(&["--min-accuracy", "jpeg - 25%"]);
-    let same = explore(&["--min-accuracy", &format!("{}", (jpeg - 0.25).max(0.0))]);
+    let near = explore(&["--min-accuracy", "jpeg - 25%", "--limit", "100"]);
     assert!(near.stderr.contains("the fastest "), "{}", near.stderr);
-    assert_eq!(near.json(), same.json());
+    // Against JPEG, a link must do without what its control shows it to have gained from longer training.
+    let is_enough = |candidate: &Value| {
+        let discounted = candidate["accuracy_equal_training"].as_f64();
+        discounted.unwrap_or_else(|| number(candidate, "accuracy")) >= jpeg - 0.25 - 1e-9
+    };
+    let near = list(&near.json());
+    assert_eq!(
+        near.len(),
+        all.iter().filter(|candidate| is_enough(candidate)).count()
+    );
+    assert!(near.iter().all(is_enough), "{near:?}");
 
     for (budget, nearest) in [
         (&["--time", "1ns"], "the fastest format takes"),

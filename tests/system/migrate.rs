@@ -17,13 +17,14 @@ const RENEWED: [&str; 9] = [
     "build", "id", "task", "tasks", "token", "sequence", "weights", "what", "words",
 ];
 /// Fields that later releases fill in differently, as `docs/guide/migrate.md` lists.
-const CHANGED: [&str; 9] = [
+const CHANGED: [&str; 10] = [
     ".bracket",
     ".bytes_beside.reference",
     ".seconds_left",
     "status embedding.bytes_read",
     ".shapes",
     "embedding.toml --size 32.cost_epochs",
+    "embedding.toml --size 32.trainings",
     "fashion-mnist.toml --size 32.cost_epochs",
     ".cost_epochs_in_sequence",
     ".trainings_in_sequence",

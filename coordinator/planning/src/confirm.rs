@@ -181,12 +181,11 @@ impl Confirm {
     }
 
     /// This stored confirmation, when its spec is submitted again and gives `fresh`. It keeps its candidates, but gets the safeguards
-    /// that its release lacked.
+    /// that its release lacked, except the guard: that takes new tasks, and releases promised that the same search does no new work.
     pub(crate) fn renewed(&self, fresh: &Confirm) -> Confirm {
         Confirm {
             terms: self.terms.map(|terms| Reference {
                 protects_classes: terms.protects_classes || fresh.protects_classes(),
-                proves_repairs: terms.proves_repairs || fresh.proves_repairs(),
                 groups_count_once: terms.groups_count_once || fresh.groups_count_once(),
                 group_size: terms.group_size.or(fresh.terms.and_then(|own| own.group_size)),
                 ..terms

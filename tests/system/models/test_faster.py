@@ -22,12 +22,13 @@ MODEL = "--model model.onnx --model-classes blue,green,red --resize stretch --fi
 class Wasteful(torch.nn.Module):
     """Looks only at one spot, so it is sometimes wrong."""
 
-    def __init__(self, width=96):
+    def __init__(self, width=96, spot=3):
         super().__init__()
+        self.spot = spot
         self.ballast = torch.nn.Sequential(torch.nn.Conv2d(3, width, 1), torch.nn.ReLU(), torch.nn.Conv2d(width, width, 5, padding=2))
 
     def forward(self, pictures):
-        return 30 * pictures[:, :, 10:13, 5:8].mean((2, 3)).flip(1) - 15 + 1e-3 * self.ballast(pictures).mean((2, 3))[:, :3]
+        return 30 * pictures[:, :, 10 : 10 + self.spot, 5 : 5 + self.spot].mean((2, 3)).flip(1) - 15 + 1e-3 * self.ballast(pictures).mean((2, 3))[:, :3]
 
 
 @pytest.fixture(autouse=True)

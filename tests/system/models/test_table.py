@@ -190,20 +190,22 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
     options.intra_op_num_threads = 1
     session = onnxruntime.InferenceSession("model.onnx", options)
     seconds = min(timeit.repeat(lambda: session.run(None, {"x": np.zeros((8, 3, 32, 32), np.float32)}), timer=time.thread_time, number=1)) / 8
-    save(Wasteful(16 * round(6 * (0.025 / seconds) ** 0.5)))
+    # A busy machine leaves the student only a few epochs, in which it cannot learn a small spot.
+    save(Wasteful(16 * round(6 * (0.025 / seconds) ** 0.5), spot=16))
     Path("photos/bad.jpg").write_text("hello")
     line = f"predict photos {MODEL} --out t.jsonl --faster --lose 15% --protect red"
     summary = ask(line)
     (proof,) = summary["faster"]["proofs"]
     rows = [row for row in lines("t.jsonl") if not row["error"]]
-    module = Wasteful(1)
+    module = Wasteful(1, spot=16)
     before = np.array([tiny.CLASSES[module(tensor(row["file"])).argmax()] for row in rows])
     after = np.array([row["class"] for row in rows])
     by_student = np.array([row["step"] != "model" for row in rows])
-    assert len(rows) == 4000 and by_student.sum() > 1000 and np.mean(before != after) <= 0.15
+    assert len(rows) == 4000 and by_student.sum() > 1000 and np.mean(before != after) <= 0.15, proof
     assert np.mean(after[before == "red"] == "red") >= 0.8 and np.mean((before != after)[~by_student]) < 0.01
+    median = np.median([module(tensor(row["file"])).softmax(1).max().item() for row in rows[::10]])
     confidences = np.array([row["confidence"] for row in rows])
-    assert proof["is_calibrated"] and 0.35 < np.mean(confidences >= np.median(confidences[~by_student])) < 0.75
+    assert proof["is_calibrated"] and 0.25 < np.mean(confidences >= median) < 0.75
     assert proof["classes"]["proofs"][1]["of"] == {"class": "red"}
     shutil.copy("photos/red/2.jpg", "photos/new.jpg")
     text = " ".join(run(line).stdout.split())

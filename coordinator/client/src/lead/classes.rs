@@ -11,7 +11,7 @@ const LISTED_MAX: usize = 10;
 pub const PROBABILITIES: &str = "The proof covers answers, not probabilities; if your code has a cut-off for those, give it to `imgcalc find` as `--threshold`.";
 
 const RELEASED_RULE: &str = "This test follows the rule of version 0.4.0, which can overlook a lost class, so all classes that `--protect` does not name are unprotected. \
-                             Run the same `imgcalc find` again to test anew; it trains nothing.";
+                             To test anew without training, run `imgcalc confirm` with any changed limit, such as `--recall 80%`.";
 
 /// What a check that holds has proved, to follow "it".
 pub fn proved(check: &ClassCheck) -> String {
@@ -70,7 +70,7 @@ pub fn suspects(protection: Option<&Protection>) -> Option<String> {
         .find_map(|suspect| Some((&suspect.name, suspect.shortage?)))
     {
         text += &format!(
-            " Proving a repair takes at least {needed} independent test images of {}, and there are {found}.",
+            " Proving a repair takes at least {needed} independent test images of {}, and there are {found}; add images of the usual mix.",
             quoted(name)
         );
     }

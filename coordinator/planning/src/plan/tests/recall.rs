@@ -360,7 +360,8 @@ fn a_stored_build_keeps_its_id_and_gains_the_rule_when_it_is_asked_for_again() {
         .unwrap()
         .protects_classes = false;
     assert!(stored.id() == fresh.id() && stored.release() < fresh.release());
-    assert_eq!(stored.confirmation_again(&fresh), fresh.confirm);
+    assert_eq!(stored.confirmation_again(&fresh), released(fresh.clone()).confirm);
+    assert_eq!(released(fresh.clone()).confirmation_again(&fresh), None);
     assert_eq!(fresh.confirmation_again(&fresh), None);
 }
 
