@@ -10,8 +10,9 @@ const NOTICEABLE: f64 = 1.1;
 
 pub(super) fn add(mut lead: Summary, answer: &Answer) -> Summary {
     let Some(found) = &answer.confirmation else {
-        lead.breakdown = estimated(answer).unwrap_or_default();
-        lead.warnings.extend(about_unpacked_baseline(answer));
+        lead.breakdown = about_unpacked_baseline(answer)
+            .or_else(|| estimated(answer))
+            .unwrap_or_default();
         return lead;
     };
     if let Some(warning) = about_wrong_reference(answer) {
@@ -250,7 +251,7 @@ mod tests {
             assert_eq!(answer.references().jpeg_us.unwrap() < 10_000.0, is_packed);
             assert_eq!(lead.breakdown.contains("packing them alone"), is_packed);
             assert_eq!(
-                lead.warnings.concat().contains("include the gain from packing"),
+                lead.breakdown.contains("include the gain from packing"),
                 !is_packed
             );
         }
