@@ -102,15 +102,16 @@ fn a_model_s_test_has_its_share_of_a_very_large_group() {
         let base = Base::open("memory://").unwrap();
         draw(&folder.path().join(learned), 1..13, 0..2);
         draw(&folder.path().join(tested), 13..25, 0..2);
-        for day in 0..12 {
-            draw(
-                &folder
-                    .path()
-                    .join([learned, tested][day % 2])
-                    .join(format!("day{day}")),
-                0..1,
-                0..4,
-            );
+        for day in 0..48 {
+            let of_day = folder
+                .path()
+                .join([learned, tested][day % 2])
+                .join(format!("day{day}"));
+            draw(&of_day, 0..1, 0..1);
+            // An exact copy of a training image is never tested.
+            let mut frame = image::open(of_day.join("0-0.png")).unwrap().into_rgb8();
+            frame[(day as u32, 0)][0] += 1;
+            write(&of_day.join("0-0.png"), &png(&frame));
         }
         let mut options = sample(folder.path(), "");
         options.originals = true;
