@@ -12,8 +12,8 @@ mod rules;
 mod settings;
 mod students;
 
-#[cfg(feature = "class-names")]
 pub use calibration::Calibration;
+#[cfg(feature = "class-names")]
 pub use classes::{composed, outputs_of};
 pub use classes::{served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
