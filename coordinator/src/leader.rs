@@ -7,6 +7,7 @@
 
 mod agenda;
 mod attempts;
+mod budgets;
 mod builds;
 mod classes;
 mod conversions;
@@ -22,6 +23,7 @@ mod removal;
 mod request;
 mod scaling;
 mod schedule;
+mod spending;
 mod troubles;
 mod versions;
 mod workers;

@@ -38,6 +38,7 @@ use convert::{entry_from_disk, entry_to_disk};
 use log::{Disk, HardState, Log, LogError, Recovered, Snapshot};
 use raft::eraftpb::EntryType;
 use raft::{RawNode, SnapshotStatus, StateRole};
+use std::collections::BTreeMap;
 use store::Store;
 
 /// Number of entries before a snapshot that stay in memory for peers that lag slightly.
@@ -48,6 +49,8 @@ const APPEND_BYTES_MAX: u64 = 1 << 20;
 const APPENDS_IN_FLIGHT_MAX: usize = 256;
 /// Maximum number of bytes of committed entries that are handed out in one batch to be applied.
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
+/// A peer counts as silent after this many election timeouts without a message.
+const SILENT_ELECTIONS: usize = 4;
 
 /// See the module documentation.
 pub struct Replica<D: Disk> {
@@ -60,6 +63,8 @@ pub struct Replica<D: Disk> {
     applied: u64,
     removed: bool,
     rolled_back: bool,
+    /// The ticks since the last message of each peer that is not silent.
+    quiet_ticks: BTreeMap<PeerId, usize>,
 }
 
 impl<D: Disk> Replica<D> {
@@ -122,6 +127,7 @@ impl<D: Disk> Replica<D> {
             applied,
             removed: false,
             rolled_back: false,
+            quiet_ticks: BTreeMap::new(),
         };
         Ok((replica, snapshot.map(|snapshot| snapshot.data)))
     }
@@ -211,10 +217,21 @@ impl<D: Disk> Replica<D> {
     /// Advances time by one tick; see [`Timing::tick`].
     pub fn tick(&mut self) {
         self.node.tick();
+        let limit = SILENT_ELECTIONS * self.node.raft.election_timeout();
+        self.quiet_ticks.retain(|_, ticks| {
+            *ticks += 1;
+            *ticks < limit
+        });
+    }
+
+    /// Whether a peer has sent nothing for a while. Unlike raft's own flag in [`Replica::progress`], this is not reset at every check of the quorum.
+    pub fn is_silent(&self, peer: PeerId) -> bool {
+        peer != self.id && !self.quiet_ticks.contains_key(&peer)
     }
 
     /// Handles a message from another peer.
     pub fn message(&mut self, message: Message) {
+        self.quiet_ticks.insert(message.from(), 0);
         let raft = &self.node.raft;
         self.rolled_back |= message.confirms_beyond(raft.term, raft.raft_log.last_index());
         if self.rolled_back {

@@ -9,7 +9,8 @@ pub use needs::{Removal, build_needs, needs};
 
 use crate::ledger::{Attempt, BuildPhase, State, TaskState};
 use crate::replica::PeerId;
-use imgcalc_planning::build::{Build, BuildId};
+use imgcalc_planning::budget::Spending;
+use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::plan::{Ended, Plan, Planned, Results, plan};
 use imgcalc_shared::attempt::{Progress, Reads, Warnings};
 use imgcalc_shared::task::{FailureClass, TaskId};
@@ -35,6 +36,9 @@ pub struct BuildView {
     /// What workers have reported to this leader.
     #[serde(default)]
     pub warnings: Warnings,
+    /// All zero from a coordinator before version 0.5.0.
+    #[serde(default)]
+    pub spending: Spending,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -164,8 +168,9 @@ impl BuildView {
                 || (&other.base, &other.dataset_name) == (&own.base, &own.dataset_name)
         };
         let others = state.builds().iter().filter(|(other_id, other)| {
-            let has_run =
-                matches!(other.phase, BuildPhase::Ended { .. }) || !other.build.amendments.is_empty();
+            let is_request = |amendment: &Amendment| !matches!(amendment, Amendment::Cutoff(_));
+            let has_run = matches!(other.phase, BuildPhase::Ended { .. })
+                || other.build.amendments.iter().any(is_request);
             *other_id != id && has_run && has_same_images(&other.build)
         });
         let mut view = BuildView {
@@ -178,6 +183,7 @@ impl BuildView {
             attempts: Vec::new(),
             running,
             warnings: Warnings::default(),
+            spending: state.spending(id),
         };
         let start = build.build.start.parent();
         for task in start.into_iter().chain(tasks.iter().map(|planned| planned.id)) {

@@ -53,6 +53,11 @@ impl Builds {
         Ok(build)
     }
 
+    /// The folder of the base, and the name of the dataset in it.
+    pub fn dataset(&self) -> (PathBuf, &str) {
+        (self.root.join("base"), &self.dataset)
+    }
+
     /// The file with the spec of a build that has been run.
     pub fn spec(&self, name: &str) -> PathBuf {
         self.root.join(format!("{name}.toml"))

@@ -1,4 +1,4 @@
-//! Searches with a budget in hours, which use all workers.
+//! Budgets of whole builds, and of searches that use all workers.
 
 use imgcalc_tests::answers::{list, number};
 use imgcalc_tests::sandbox::Sandbox;
@@ -55,4 +55,25 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
     assert_eq!(more["build"], first["build"]);
     let (before, after) = (list(&before["trials"]), list(&more["search"]["trials"]));
     assert!(after.len() > before.len(), "{} and {}", before.len(), after.len());
+}
+
+#[test]
+fn a_build_is_refused_until_its_budget_is_raised() {
+    let sandbox = Sandbox::new();
+    sandbox.import_fashion("base", 160);
+    let spec = sandbox.spec("spec.toml", &Spec::smallest().with("budget", "0.001s"));
+    for (more, why) in [
+        (&["--budget", "5USD"][..], "no pool has a price"),
+        (&[], "a budget of 0.001s is too small"),
+    ] {
+        let refusal = sandbox.ask("data", &[&["build", &spec], more].concat()).refused();
+        assert!(refusal.contains(why), "{refusal}");
+    }
+    let said = sandbox
+        .ask("data", &["extend", "tiny", "--budget", "9h"])
+        .ok()
+        .stderr;
+    assert!(said.contains(" of 9h"), "{said}");
+    let said = sandbox.ask("data", &["build", &spec]).ok().stderr;
+    assert!(said.contains("keeps its budget of 9h"), "{said}");
 }

@@ -287,6 +287,57 @@ fn write_striped(sandbox: &Sandbox) {
     std::fs::write(sandbox.path("cloth/labels.csv"), table).unwrap();
 }
 
+/// The budgets are far above what is needed, so no time decides anything that is asserted.
+#[test]
+fn two_budgets_give_a_package_with_the_printed_accuracy() {
+    let sandbox = Sandbox::without_avif();
+    write_striped(&sandbox);
+    let ask = |arguments: &[&str]| sandbox.ask("data", arguments);
+    let find = [
+        "find",
+        "cloth",
+        NET,
+        "--epochs=4",
+        "--label-column=label",
+        "--workers=1",
+        "--time=1s",
+    ];
+    assert!(ask(&find).stderr.contains("--budget"));
+    let path = ask(&[&find[..], &["--budget=10h", "--spec-only"]].concat())
+        .ok()
+        .stdout;
+    let path = sandbox.path(path.trim());
+    let mut spec: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+    spec["workers"]["threads"] = 1.into();
+    spec["space"]["keeps"]["list"] = vec![8].into();
+    let search = &mut spec["search"];
+    search["joint"]["epochs"] = 4.into();
+    search["nets"]["space"]["names"] = vec!["plain"].into();
+    search["nets"]["space"]["widths"] = vec![4, 8].into();
+    search["hyper"]["epochs"] = toml::toml! { max = 3 }.into();
+    search["hyper"]["budget"]["epochs"] = 5.into();
+    std::fs::write(&path, spec.to_string()).unwrap();
+
+    let answer = ask(&["build", path.to_str().unwrap(), "--json"]).json();
+    let found = &answer["confirmation"];
+    for stage in ["formats", "nets", "trials"] {
+        assert!(number(&found["joint"], stage) >= 2.0, "{found:#}");
+    }
+    assert_eq!(found["rival"]["name"], "jpeg444-95");
+    assert!(text(&answer["lead"], "headline").contains("2 pairs of a net and a format"));
+    let used = &found[text(found, "use")];
+    let package = &ask(&["deploy", "cloth", "--json"]).json()["package"];
+    assert_eq!(
+        [&package["task"], &package["accuracy"]],
+        [&used["task"], &used["accuracy"]]
+    );
+    assert!(
+        ask(&["confirm", "cloth", "--seeds=3"])
+            .refused()
+            .contains("joint search")
+    );
+}
+
 #[test]
 fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks() {
     let sandbox = Sandbox::without_avif();

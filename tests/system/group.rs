@@ -94,9 +94,20 @@ fn status_and_logs_continue_after_the_leader_is_killed() {
     );
     let leader = group.leader();
     let before = attempts_in(&group.status());
+    assert!(group.status()["worker_seconds_total"].as_f64() > Some(0.0));
+    assert!(within(PATIENCE, || group.status()["group_warning"].is_null()));
     group.kill_coordinator(leader);
     let after = attempts_in(&group.status());
     assert_never_repeated(&before, &after);
+    let warning = format!(
+        "({}) does not answer, and one more failure stops the group",
+        group.address(leader)
+    );
+    assert!(
+        within(PATIENCE, || group.ask(&["status"]).stdout.contains(&warning)),
+        "{}",
+        group.status()
+    );
     assert_ne!(group.leader(), leader);
     wait_for_end(&group);
     // `logs --follow` exits when the build ends, and its output includes the last log line.

@@ -46,6 +46,7 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
         number(&plan, "cost_epochs") < number(&plan, "cost_epochs_brute_force"),
         "{plan}"
     );
+    assert!(number(&plan, "hours") > 0.0, "{plan}");
     assert!(!sandbox.path("data").exists(), "`plan` must not create anything");
 
     let built = sandbox.built("data", &spec, &["--json", "--report", "own.html"]);

@@ -3,7 +3,7 @@
 use imgcalc_proto::PROTOCOL;
 use imgcalc_proto::v1::workers_client::WorkersClient;
 use imgcalc_proto::v1::{LeaseRequest, RegisterRequest};
-use imgcalc_tests::answers::{attempts_in, text};
+use imgcalc_tests::answers::{attempts, attempts_in, text};
 use imgcalc_tests::disk::where_mounting_works;
 use imgcalc_tests::group::Group;
 use imgcalc_tests::logs::{Expected, unexpected};
@@ -87,6 +87,46 @@ fn a_build_without_a_suitable_worker_says_what_it_waits_for() {
     });
     assert!(is_reported, "{}", printed_status(&group));
     group.end();
+}
+
+#[test]
+fn a_build_continues_with_other_threads_and_is_timed_again_without_training() {
+    let sandbox = Sandbox::new();
+    sandbox.import_fashion("base", 64);
+    let spec = |threads: u32| {
+        let spec = Spec::smallest().keeping(&[2]).with("workers.threads", threads);
+        sandbox.spec("spec.toml", &spec)
+    };
+    let weights = || BTreeSet::from_iter(sandbox.objects("base", "tasks/", ""));
+    let tasks = || Vec::from_iter(attempts(&sandbox, "data").into_keys());
+    let is_timed_on = |threads: &str| {
+        let exported = sandbox
+            .ask("data", &["profile", "export", "--out", "profile"])
+            .ok();
+        exported.stderr.contains(&format!("{threads} to profile"))
+    };
+    let first = sandbox.built("data", &spec(2), &["--json"]).json();
+    let trained = weights();
+    assert!(!trained.is_empty() && is_timed_on("-t2"));
+
+    let moved = sandbox.built("data", &spec(1), &["--json"]).json();
+    assert_eq!(moved["build"], first["build"]);
+    assert!(is_timed_on("-t1"));
+    let timed = tasks();
+    sandbox.built("data", &spec(1), &[]);
+    assert_eq!(tasks(), timed);
+
+    let again = sandbox.ask("data", &["profile", "measure", "--json"]).json();
+    assert_ne!(tasks(), timed);
+    assert_eq!(weights(), trained);
+    assert!(is_timed_on("-t1"));
+
+    let elsewhere = sandbox
+        .built("other", &spec(1), &["--json", "--profile", "profile"])
+        .json();
+    assert_eq!(elsewhere["build"], first["build"]);
+    let time = |answer: &Value| answer["baselines"][0]["time_us"].as_f64().expect("a time");
+    assert_eq!(time(&elsewhere), time(&again));
 }
 
 #[test]

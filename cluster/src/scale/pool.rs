@@ -70,6 +70,7 @@ impl Pool {
             threads: Some(spec.threads),
             max: spec.max,
             hours_max: spec.hours,
+            price: spec.price,
             ..PoolView::default()
         };
         Ok(Pool {

@@ -64,6 +64,8 @@ pub struct PoolSpec {
     pub(super) hardware: Option<String>,
     /// GPU hours that its workers may spend on tasks.
     pub(super) hours: Option<f64>,
+    /// What one worker costs per hour, whether it works, starts or waits.
+    pub price: Option<f64>,
     /// Arguments for `sbatch`.
     slurm: Option<Vec<String>>,
     /// Time between two calls of `squeue`, unless the scaler has just submitted or cancelled a job.
@@ -229,6 +231,13 @@ impl PoolSpec {
             format!("must be at most {SECONDS_MAX}, a day"),
         )?;
         check_hours("pool.hours", self.hours)?;
+        let price = self.price.unwrap_or(0.0);
+        ensure(
+            (0.0..=1e9).contains(&price),
+            "pool.price",
+            price,
+            "must be from 0 to 1e9: the cost of one worker for an hour",
+        )?;
         let mut names = self
             .worker
             .iter()

@@ -55,6 +55,9 @@ pub struct PoolView {
     pub hours: f64,
     /// Its budget in GPU hours; `None` means no limit.
     pub hours_max: Option<f64>,
+    /// What one worker costs per hour.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price: Option<f64>,
     /// The budget that it shares with the other pools of its scaler.
     pub shared: Option<HoursBudget>,
     /// Why no workers are being started.

@@ -126,7 +126,7 @@ enum Verb {
     Workers(workers::Args),
     /// Show builds, formats and workers in the browser, and start builds from there.
     Web(web::Args),
-    /// Export the measured profile of a build for use elsewhere.
+    /// Measure the times of a build again, or export them.
     Profile(profile::Args),
     /// Create a development CA and credentials for coordinators, workers and clients.
     ///

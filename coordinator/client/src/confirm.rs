@@ -6,7 +6,7 @@ use crate::spec_file;
 use crate::units::grouped;
 use imgcalc_coordinator::view::{BuildView, Overview};
 use imgcalc_data::{Base, dataset};
-use imgcalc_planning::build::Build;
+use imgcalc_planning::build::{Build, plain_class};
 use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::{Confirm, Goal};
 use imgcalc_planning::plan::{Plan, Work};
@@ -15,9 +15,6 @@ use imgcalc_program::note;
 use imgcalc_shared::profile::class_serves;
 use serde::Serialize;
 use tokio::task::block_in_place;
-
-/// What one core takes to write and read a pixel with any codec but AVIF.
-const CODEC_PIXEL_SECONDS: f64 = 6e-8;
 
 /// A confirmation before it runs. The field names are part of the public interface.
 #[derive(Serialize)]
@@ -35,6 +32,9 @@ pub struct Forecast {
     /// About how often a model runs on an image, for all images together.
     #[serde(skip_serializing_if = "Option::is_none")]
     model_runs: Option<u64>,
+    /// Whether it only tests the nets that a joint search has trained.
+    #[serde(skip)]
+    is_joint: bool,
 }
 
 /// The confirmation that a user asks for, with the rest of its settings filled in.
@@ -74,8 +74,8 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
     if build.confirmation() != Some(&request) || findings.confirmation.is_none() && findings.faster.is_none()
     {
         request.hardware = match source {
-            Source::Running(_) => timing_class(&source.overview().await?, build.class()),
-            Source::Offline(_) => imgcalc_cluster::hardware_class(build.threads, 1)?,
+            Source::Running(_) => timing_class(&source.overview().await?, plain_class(build.class())),
+            Source::Offline(_) => imgcalc_cluster::hardware_class(build.worker_threads(), 1)?,
         };
     }
     Ok(request)
@@ -104,17 +104,6 @@ fn model_runs(build: &Build, request: &Confirm) -> f64 {
     (Work::of_model(build, request).epochs * f64::from(build.images.train)).round()
 }
 
-/// About how long one core takes for the confirmation of a model that takes `each` seconds for an image.
-pub fn model_seconds(build: &Build, request: &Confirm, each: f64) -> f64 {
-    let codec = CODEC_PIXEL_SECONDS * f64::from(build.size.height) * f64::from(build.size.width);
-    let training = build
-        .faster()
-        .map_or(0.0, |faster| faster.training_seconds() * f64::from(build.threads));
-    training
-        + model_runs(build, request) * (each + codec)
-        + Work::of_model(build, request).avif_pixels * Work::AVIF_PIXEL_SECONDS
-}
-
 impl Forecast {
     pub fn of(build: &Build, request: &Confirm) -> Forecast {
         let mut trainings = request.trainings_max();
@@ -127,6 +116,7 @@ impl Forecast {
             images = build.images.train;
         }
         Forecast {
+            is_joint: build.joint.is_some(),
             lose: request.lose,
             goal: request.goal,
             seeds: request.seeds,
@@ -150,6 +140,11 @@ impl Forecast {
             self.cost_epochs_max,
             if self.unseen { "unseen" } else { "already used" },
         );
+        if self.is_joint {
+            return vec![format!(
+                "the winner against the reference and shrunk JPEG files, on up to {images} {kind} images"
+            )];
+        }
         let least = if self.goal == Goal::Time {
             "the least time"
         } else {

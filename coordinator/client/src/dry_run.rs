@@ -1,19 +1,21 @@
 //! A dry run. Feeds made-up results to the real planner to show what a build would do.
 
+mod estimate;
 mod summary;
 mod words;
 
+pub use estimate::{Rates, highest_price};
 pub use summary::Summary;
 
-use crate::confirm::{Forecast, model_seconds};
+use crate::confirm::Forecast;
 use crate::spec_file::{self, SpecFile};
-use crate::units::duration;
 use crate::{classes, progress};
 use anyhow::{Context, bail};
+use estimate::Estimate;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::plan::{
-    Plan, Planned, Rehearsal, Results, Scaling, Stage, TRIALS_GUESSED, Unrehearsed, rehearse,
+    Plan, Prices, Rehearsal, Scaling, Stage, TRIALS_GUESSED, Unrehearsed, rehearse_at,
 };
 use imgcalc_planning::search::Budget;
 use imgcalc_planning::spec::{DatasetFacts, SourceFacts};
@@ -49,6 +51,7 @@ pub fn dry_run(
     size: Option<Size>,
     workers: Option<usize>,
     earlier: Option<Earlier>,
+    rates: Rates,
     stop: &dyn Fn() -> bool,
 ) -> anyhow::Result<DryRun> {
     let dataset = match size {
@@ -64,13 +67,20 @@ pub fn dry_run(
         (dataset.channels, dataset.classes) = (script.channels, script.classes.into());
     }
     let workers = workers.unwrap_or(file.spec.workers.count.into());
-    let build = file.spec.resolve(&surroundings)?.on_workers(workers);
+    let mut build = file.spec.resolve(&surroundings)?.on_workers(workers);
+    estimate::convert_budget(&mut build, rates.price)?;
+    let model_seconds = surroundings.model.as_ref().map(|facts| facts.seconds);
+    let estimate = Estimate::of(&build, model_seconds, earlier, rates)?;
+    let prices = estimate
+        .as_ref()
+        .map(|estimate| estimate.prices.clone())
+        .unwrap_or_default();
     let space = build.space.formats().len();
     let (feasible, infeasible) = build.space.split(build.size);
     let Rehearsal {
         plan: whole,
         is_simplified,
-    } = rehearse_in_time(&build, stop)?;
+    } = rehearse_in_time(&build, &prices, stop)?;
     let (cost, brute_force) = progress::costs(&build, &whole);
     let profiles = |wanted: fn(&Task) -> bool| {
         let profile = whole
@@ -100,19 +110,24 @@ pub fn dry_run(
     let spec = file.spec.completed(&surroundings)?;
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
-    let of_model = surroundings
-        .model
-        .as_ref()
-        .zip(build.confirmation())
-        .map(|(facts, request)| model_seconds(&build, request, facts.seconds));
-    let hours = of_model
-        .map(|seconds| seconds / 3600.0)
-        .or_else(|| hours(&build, &whole, earlier?));
+    let estimate = estimate.filter(|_| whole.refused.is_none() || build.joint.is_none());
+    let seconds = estimate.as_ref().map(|estimate| estimate.seconds);
+    let hours = match (&estimate, &whole.refused) {
+        (Some(estimate), _) => estimate.facts(&build),
+        (None, Some(why)) => vec![("warning", format!("by estimated times, {why}"))],
+        (None, None) => vec![(
+            "hours",
+            "unknown until `imgcalc plan` or a build has timed this net on the dataset".into(),
+        )],
+    };
     let confirmation = build.confirmation().map(|request| Forecast::of(&build, request));
     let confirming = confirmation.iter().flat_map(Forecast::lines).collect::<Vec<_>>();
     let start = Instant::now();
-    let scaling = Scaling::of(&build, &|| stop() || start.elapsed() > SCALING_TIME_LIMIT).ok();
-    let on_pools = words::scaling(scaling, of_model);
+    let scaling = Scaling::of(&build, &prices, &|| {
+        stop() || start.elapsed() > SCALING_TIME_LIMIT
+    })
+    .ok();
+    let on_pools = words::scaling(scaling, seconds);
     let value = Summary {
         scaling,
         formats: space,
@@ -150,14 +165,16 @@ pub fn dry_run(
             .iter()
             .map(|&(field, time, time_us)| ResolvedBudget { field, time, time_us })
             .collect(),
-        hours,
+        hours: seconds.map(|seconds| seconds / 3600.0),
+        money: estimate.and_then(|estimate| estimate.money),
         simplified: is_simplified,
         confirmation,
         cost_epochs: cost,
         cost_epochs_brute_force: brute_force,
     };
-    if let Some((setup, seconds)) = build.model.as_ref().zip(of_model) {
-        let mut facts = words::model(setup, build.images.train, seconds);
+    if let Some(setup) = &build.model {
+        let mut facts = words::model(setup, build.images.train);
+        facts.extend(hours);
         facts.extend(["confirmation", ""].into_iter().zip(confirming));
         facts.extend(on_pools);
         return Ok(DryRun { value, facts });
@@ -235,21 +252,21 @@ pub fn dry_run(
         let names = ["time budgets"].into_iter().chain(std::iter::repeat(""));
         facts.extend(names.zip(budgets.iter().map(budget)));
         let ratio = brute_force / cost.max(f64::MIN_POSITIVE);
-        facts.extend([
-            (
-                "cost",
-                format!(
-                    "about {cost:.0} epochs on pixels, brute force {brute_force:.0} ({ratio:.0}×); the baselines add {baselines_cost:.0}"
-                ),
-            ),
-            (
-                "hours",
-                hours.map_or("known once a build of this name has trained this net".into(), |hours| {
-                    let time = duration(3600.0 * hours);
-                    format!("about {time} of training on one worker, at the speed of the previous build")
-                }),
-            ),
-        ]);
+        let later = whole
+            .tasks
+            .iter()
+            .filter(|planned| matches!(planned.stage, Stage::Nets | Stage::Trials));
+        let later: f64 = later.map(|planned| planned.cost).sum();
+        let later = if later > 0.0 {
+            format!(", nets and trials {later:.0}")
+        } else {
+            String::new()
+        };
+        let words = format!(
+            "about {cost:.0} epochs on pixels, brute force {brute_force:.0} ({ratio:.0}×); the baselines add {baselines_cost:.0}{later}"
+        );
+        facts.push(("cost", words));
+        facts.extend(hours);
         if let (Some(design), Some(found)) = (&build.design, &whole.findings.design) {
             facts.retain(|(name, _)| !["formats", "buckets", "strategy", "trainings"].contains(name));
             facts.push(("design", words::design(design, found, shared_cost)));
@@ -260,6 +277,10 @@ pub fn dry_run(
         let dataset = &surroundings.dataset;
         let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
         facts.extend(advice.map(|advice| ("measure", advice)));
+        if build.joint.is_some() {
+            // These describe a chain of the spec's length. Here the budget decides the lengths.
+            facts.retain(|(name, _)| !["buckets", "cost", "advice"].contains(name));
+        }
         if is_simplified {
             let words = "there are too many rounds to go through, so these figures assume evenly spaced buckets in one round";
             facts.push(("estimate", words.into()));
@@ -278,10 +299,10 @@ fn shared_cost(plan: &Plan) -> f64 {
     nets.map(|planned| planned.cost).fold(0.0, f64::max)
 }
 
-fn rehearse_in_time(build: &Build, stop: &dyn Fn() -> bool) -> anyhow::Result<Rehearsal> {
+fn rehearse_in_time(build: &Build, prices: &Prices, stop: &dyn Fn() -> bool) -> anyhow::Result<Rehearsal> {
     let start = Instant::now();
     let is_late = || start.elapsed() > TIME_LIMIT;
-    match rehearse(build, &|| stop() || is_late()) {
+    match rehearse_at(build, prices, &|| stop() || is_late()) {
         Err(Unrehearsed::Stopped) if is_late() => bail!(
             "the spec is valid, but its dry run takes longer than the {} s allowed; lower the budgets of its searches to \
              see a plan, or build it without one",
@@ -291,56 +312,10 @@ fn rehearse_in_time(build: &Build, stop: &dyn Fn() -> bool) -> anyhow::Result<Re
     }
 }
 
-/// Estimates how many hours all trainings would take on one worker, at the speed of an earlier build. `None` if that
-/// build trained a different net, used different images, or has not finished any training.
-fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
-    let earlier = &before.build;
-    if (earlier.dataset, earlier.images, &earlier.net) != (build.dataset, build.images, &build.net) {
-        return None;
-    }
-    let (mut seconds, mut cost) = (0.0, 0.0);
-    for planned in &plan.tasks {
-        if let Some(trained) = before.results.trained(&planned.id) {
-            seconds += trained.seconds;
-            cost += planned.cost;
-        }
-    }
-    let is_searching = |planned: &&Planned| {
-        matches!(planned.task, Task::Train(_) | Task::Score(_) | Task::Table(_))
-            && planned.stage != Stage::Confirm
-    };
-    let searching: f64 = whole
-        .tasks
-        .iter()
-        .filter(is_searching)
-        .map(|planned| planned.cost)
-        .sum();
-    // Made-up accuracies would end the searches of a confirmation early, so it counts with its whole budget.
-    let confirming = build
-        .confirmation()
-        .map(|request| Forecast::of(build, request).cost_epochs_max);
-    let all = searching + confirming.unwrap_or(0.0);
-    (cost > 0.0).then(|| seconds / cost * all / 3600.0)
-}
-
 /// The time budgets of a build with their fields, and their values in µs where an earlier run of the same build
 /// measured the reference times.
 fn budgets(build: &Build, earlier: Option<Earlier>) -> Vec<(&'static str, TimeBudget, Option<f64>)> {
-    // A dry run does not know the hardware class, on which the default batch depends too.
-    let is_same = |(_, earlier): &Earlier| {
-        let hardware = earlier.build.hardware.clone();
-        let is_for_gpu = hardware != build.hardware && hardware.starts_with("gpu-");
-        let on_its_hardware = Build {
-            hardware,
-            batch: if is_for_gpu {
-                earlier.build.batch
-            } else {
-                build.batch
-            },
-            ..build.clone()
-        };
-        on_its_hardware.id() == earlier.id
-    };
+    let is_same = |(_, earlier): &Earlier| build.has_settings_of(&earlier.build);
     let references = earlier
         .filter(is_same)
         .map(|(plan, earlier)| plan.findings.references(&earlier.build));
@@ -350,7 +325,7 @@ fn budgets(build: &Build, earlier: Option<Earlier>) -> Vec<(&'static str, TimeBu
 }
 
 /// A made-up dataset of this size with enough images in each split for the spec.
-fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
+pub fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
     let training = &spec.training;
     let splits = Splits {
         train: training.train_images.unwrap_or(1).max(1024),

@@ -1,47 +1,71 @@
-//! Finds a spec's build among those that began on another hardware class. The class is part of a build's id.
+//! Finds a spec's build in the ledger, on whatever machine it began.
 
 use crate::source::Source;
-use crate::spec_file::SpecFile;
+use crate::status::refusal;
 use imgcalc_coordinator::ledger::BuildPhase;
-use imgcalc_planning::spec::Surroundings;
-use imgcalc_shared::profile::{class_has_gpu, class_serves};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::build::{Amendment, Build, TimedOn, plain_class};
+use imgcalc_planning::plan::{Planned, Stage};
+use imgcalc_program::{note, printable};
+use imgcalc_shared::task::Task;
+use std::time::UNIX_EPOCH;
 
-/// The class under which the ledger has the build of this spec that workers of the `offered` classes should continue; `None` if they
-/// should begin one for `surroundings.hardware`.
-///
-/// A build that has ended on other hardware is not continued, because the user probably wants the times of these machines. That does
-/// not hold if they `come_and_go`.
-pub async fn class(
-    file: &SpecFile,
-    surroundings: &Surroundings,
-    offered: &[&str],
-    come_and_go: bool,
-    source: &mut Source,
-) -> anyhow::Result<Option<String>> {
-    let id_on = |class: &str| {
-        let there = Surroundings {
-            hardware: class.into(),
-            ..surroundings.clone()
-        };
-        file.spec.resolve(&there).map(|build| build.id())
-    };
-    let own = id_on(&surroundings.hardware)?;
-    let known = source.overview().await?.builds;
-    if known.iter().any(|build| build.id == own) {
-        return Ok(Some(surroundings.hardware.clone()));
-    }
-    for summary in known.iter().rev().filter(|build| build.id.name() == own.name()) {
-        let build = source.view(&summary.id).await?.build;
-        let is_here = offered.iter().any(|class| class_serves(class, build.class()));
-        let may_move = come_and_go || !matches!(summary.phase, BuildPhase::Ended { .. });
-        let is_alike = offered
-            .iter()
-            .any(|class| class_has_gpu(class) == class_has_gpu(build.class()));
-        if (is_here || may_move && is_alike && !build.is_pinned)
-            && id_on(&build.hardware).is_ok_and(|id| id == summary.id)
-        {
-            return Ok(Some(build.hardware));
+/// Gives a resolved spec its id, and returns the stored build that it continues. `source` is `None` if there is no ledger yet.
+pub async fn identify(
+    build: &mut Build,
+    timed_on: TimedOn<'_>,
+    source: Option<&mut Source>,
+) -> anyhow::Result<Option<BuildView>> {
+    let mut views = Vec::new();
+    if let Some(source) = source {
+        for summary in source.overview().await?.builds {
+            if summary.id.name() == build.name {
+                views.push(source.view(&summary.id).await?);
+            }
         }
     }
-    Ok(None)
+    let threads = build.threads;
+    let stored = Vec::from_iter(views.iter().map(|view| &view.build));
+    let continued = build.identify_among(&stored, timed_on);
+    let trains = build.model.is_none() || build.faster().is_some();
+    if trains && build.threads != threads {
+        note!(
+            "the build began with `threads = {}`, which its trainings keep; a build with another name would use {threads}",
+            build.threads
+        );
+    }
+    Ok(continued.map(|at| views.swap_remove(at)))
+}
+
+/// The request for the times of these machines, if the build has ended on others.
+pub fn times_here(stored: &BuildView, timed_on: TimedOn) -> Option<Amendment> {
+    let (TimedOn::AnyOf(offered), BuildPhase::Ended { .. }) = (timed_on, &stored.phase) else {
+        return None;
+    };
+    if refusal(&stored.phase).is_some() && !is_refused_early(stored) {
+        return None;
+    }
+    let before = stored.build.class();
+    let class = stored
+        .build
+        .class_among(offered)
+        .filter(|class| *class != before)?;
+    note!(
+        "the build was timed on {}, so its times are measured again; its trainings are kept",
+        printable(plain_class(before))
+    );
+    Some(retiming(stored, class))
+}
+
+/// The request to measure a build's times again on this class.
+pub fn retiming(view: &BuildView, class: &str) -> Amendment {
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    Amendment::retiming(class, now_ms, is_refused_early(view))
+}
+
+/// Whether the build was refused before its times chose any training.
+fn is_refused_early(view: &BuildView) -> bool {
+    let is_chosen =
+        |planned: &Planned| matches!(planned.task, Task::Train(_)) && planned.stage != Stage::Baseline;
+    refusal(&view.phase).is_some() && !view.plan().tasks.iter().any(is_chosen)
 }

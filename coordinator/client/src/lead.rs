@@ -6,6 +6,7 @@ mod confirmed;
 mod estimate;
 pub mod faster;
 mod headline;
+mod joint;
 mod model;
 pub mod python;
 pub mod reading;
@@ -57,6 +58,12 @@ impl Summary {
                     model: Some(model), ..
                 },
             ) => Some(model::lead(found, model)),
+            Some(
+                found @ Confirmation {
+                    joint: Some(findings),
+                    ..
+                },
+            ) => Some(joint::lead(found, findings)),
             Some(confirmation) => Some(confirmed::lead(confirmation)),
             None => answer
                 .faster
@@ -132,7 +139,7 @@ pub fn about_rows(found: &Confirmation) -> Vec<String> {
         });
     let mut lines = Vec::new();
     // Without a winner, the headline explains it.
-    if is_held_back && found.winner != Winner::Reference {
+    if is_held_back && !found.is_within_time() && found.winner != Winner::Reference {
         lines.push(
             "A row within the limit stays undecided if a candidate that was tested before it did not hold."
                 .into(),

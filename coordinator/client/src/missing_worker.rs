@@ -40,7 +40,7 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
     }
     // A worker without a class has not yet reported its class to the new leader.
     let is_of_class = |planned: &Planned, worker: &WorkerView| {
-        let (wanted, class) = (planned.task.hardware(), worker.hardware.as_deref());
+        let (wanted, class) = (planned.class(), worker.hardware.as_deref());
         class
             .zip(wanted)
             .is_none_or(|(own, wanted)| class_serves(own, wanted))
@@ -48,7 +48,7 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
     let suits = |worker: &&WorkerView| ready.iter().any(|planned| is_of_class(planned, worker));
     let suitable: Vec<&WorkerView> = with_base.iter().copied().filter(suits).collect();
     if suitable.is_empty() {
-        let wanted = ready.iter().filter_map(|planned| planned.task.hardware());
+        let wanted = ready.iter().filter_map(|planned| planned.class());
         let classes = with_base.iter().filter_map(|worker| worker.hardware.as_deref());
         let list = |classes: BTreeSet<&str>| printable(classes.into_iter().collect::<Vec<_>>().join(", "));
         let advice = if view.build.is_pinned {

@@ -1,14 +1,16 @@
 //! Progress and cost of a build.
 
-use imgcalc_coordinator::view::{BuildView, TaskStatus};
+use crate::units::duration;
+use imgcalc_coordinator::view::{BuildView, MemberView, TaskAttempts, TaskStatus};
+use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::Build;
-use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Plan, Planned, Results, Stage, Work};
-use imgcalc_planning::search::{Halving, Search, brackets};
+use imgcalc_planning::plan::{Forecast, PartDone, Plan, Planned, Results, Stage};
 use imgcalc_program::printable;
-use imgcalc_shared::task::{FailureClass, Input, Outcome, Start, Task, TrainTask};
-use std::collections::BTreeSet;
+use imgcalc_shared::release::Release;
+use imgcalc_shared::task::{FailureClass, Input, Outcome, Start, Task, TaskId, TrainTask};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Bytes read by trainings: only columns and pixels for finished trainings, everything for running ones.
 pub fn bytes_read(view: &BuildView) -> u64 {
@@ -33,77 +35,169 @@ pub fn bytes_beside(view: &BuildView, plan: &Plan) -> BytesRead {
     BytesRead::of(&view.build, &plan.findings, trained)
 }
 
-/// What a build's tasks have taken so far, and the work that is left of those in its plan.
-#[derive(Default)]
-struct Measured {
-    /// Without AVIF, and with it.
-    done: [(Work, f64); 2],
-    left: Work,
-    /// The longest sequence of tasks that is left, in epochs.
-    longest: f64,
+/// What a build has spent and will still spend. The field names are part of the public interface.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Cost {
+    /// Worker seconds of all attempts so far.
+    pub worker_seconds_spent: f64,
+    /// The same. For a build from before version 0.5.0, only those of the tasks that have ended.
+    pub device_seconds: f64,
+    /// Estimates for all stages, within the budget; `None` until something has been timed.
+    pub worker_seconds_left: Option<f64>,
+    pub worker_seconds_total: Option<f64>,
+    /// The time that the present workers need for the rest; also `None` at the end, and while a store does not answer.
+    pub seconds_left: Option<f64>,
+    /// `None` unless a pool has a price.
+    pub money_total: Option<f64>,
+    pub spending: Spending,
 }
 
-impl Measured {
-    fn of(view: &BuildView, plan: &Plan) -> Measured {
-        let mut measured = Measured::default();
-        for planned in &plan.tasks {
-            let work = Work::of(&view.build, &planned.task);
-            let (share, seconds) = done(view, planned).unwrap_or_default();
-            if work.epochs > 0.0 {
-                let sums = &mut measured.done[usize::from(work.avif_pixels > 0.0)];
-                sums.0.add(share, work);
-                sums.1 += seconds;
-            }
-            if !planned.has_ended() {
-                measured.left.add(1.0 - share, work);
-                measured.longest = measured
-                    .longest
-                    .max(planned.path - planned.cost + (1.0 - share) * work.epochs);
-            }
+impl Cost {
+    pub fn of(view: &BuildView, plan: &Plan) -> Cost {
+        let spending = view.spending;
+        // Coordinators before version 0.5.0 report no spending.
+        let took = view.results.values().filter_map(|ended| ended.took_for(&view.id));
+        let of_results: f64 = took.map(|took| took.device_ms() as f64 / 1e3).sum();
+        let spent = (spending.seconds + spending.seconds_after_answer).max(of_results);
+        let running = parts_done(view, plan);
+        // The ledger may not have counted the running attempts yet.
+        let with_running = spent.max(of_results + running.values().map(|done| done.seconds).sum::<f64>());
+        let forecast = (!plan.complete)
+            .then(|| Forecast::with_running(&view.build, plan, &view.results, &running))
+            .flatten();
+        let allowed = spending
+            .seconds_left()
+            .filter(|_| spending.seconds_after_answer == 0.0);
+        let allowed = allowed.map_or(f64::INFINITY, |seconds| (seconds + spent - with_running).max(0.0));
+        let left = forecast
+            .as_ref()
+            .map(|forecast| forecast.total_seconds().min(allowed))
+            .or(plan.complete.then_some(0.0));
+        let wall = forecast
+            .zip(left)
+            .filter(|(_, left)| *left > 0.0 && !waits_for_store(view));
+        Cost {
+            worker_seconds_spent: spent,
+            device_seconds: if view.build.search_rules() >= Release::V0_5 {
+                spent
+            } else {
+                of_results
+            },
+            worker_seconds_left: left,
+            worker_seconds_total: left.map(|left| with_running + left),
+            seconds_left: wall.map(|(forecast, left)| {
+                forecast.wall_seconds(workers(view, plan)) * left / forecast.total_seconds()
+            }),
+            money_total: left
+                .zip(spending.price)
+                .map(|(left, price)| spending.money.unwrap_or(0.0) + left * price / 3600.0),
+            spending,
         }
-        measured
     }
 
-    /// The seconds that one worker takes for an epoch, and for a pixel of AVIF.
-    fn rates(&self) -> Option<(f64, f64)> {
-        let [(plain, plain_seconds), (avif, avif_seconds)] = self.done;
-        let epoch = (plain.epochs > 0.0).then(|| plain_seconds / plain.epochs)?;
-        let pixel = if avif.avif_pixels > 0.0 {
-            (avif_seconds - epoch * avif.epochs).max(0.0) / avif.avif_pixels
-        } else {
-            Work::AVIF_PIXEL_SECONDS
-        };
-        Some((epoch, pixel))
+    /// What is spent and left, with a label for each line.
+    pub fn facts(&self) -> Vec<(&'static str, String)> {
+        let spending = self.spending;
+        let costing =
+            |money: Option<f64>| money.map_or(String::new(), |money| format!(", costing {money:.2}"));
+        let mut facts = vec![(
+            "used",
+            format!(
+                "{} of worker time{}",
+                duration(self.worker_seconds_spent),
+                costing(spending.money)
+            ),
+        )];
+        if let Some(left) = self.worker_seconds_left.filter(|left| *left > 0.0) {
+            let total = duration(self.worker_seconds_total.unwrap_or(left));
+            facts.push((
+                "still needs",
+                format!(
+                    "about {} of worker time; {total} in all{}",
+                    duration(left),
+                    costing(self.money_total)
+                ),
+            ));
+        }
+        if let Some(limit) = spending.limit {
+            let rest = limit.amount - spending.spent();
+            let amount = if limit.is_money() {
+                format!("{:.2}", rest.abs())
+            } else {
+                duration(rest.abs())
+            };
+            let words = if rest < 0.0 {
+                format!("{limit}, exceeded by {amount}")
+            } else {
+                format!("{amount} of {limit} left")
+            };
+            facts.push(("budget", words));
+        }
+        facts
     }
 }
 
-/// The share of a task that is done, and the seconds that this has taken.
-fn done(view: &BuildView, planned: &Planned) -> Option<(f64, f64)> {
-    if let Some(ended) = view.results.get(&planned.id) {
-        let trained = ended.outcome.as_ref()?.trained().map(|trained| trained.seconds);
-        return Some((
-            1.0,
-            trained.or_else(|| Some(ended.took.as_ref()?.1.device_ms() as f64 / 1e3))?,
-        ));
-    }
-    let Task::Train(task @ TrainTask { range: None, .. }) = &planned.task else {
-        return None;
-    };
+/// How far the running trainings have come.
+fn parts_done(view: &BuildView, plan: &Plan) -> BTreeMap<TaskId, PartDone> {
     let leased = view
         .attempts
         .iter()
-        .find(|one| one.task == planned.id && one.status == TaskStatus::Leased)?;
-    let worker = &leased.attempts.last()?.worker;
-    let progress = view
-        .running
+        .filter(|task| task.status == TaskStatus::Leased);
+    let part = |leased: &TaskAttempts| {
+        let Task::Train(task) = &plan.tasks.iter().find(|planned| planned.id == leased.task)?.task else {
+            return None;
+        };
+        let worker = &leased.attempts.last()?.worker;
+        let progress = view
+            .running
+            .iter()
+            .find(|running| running.worker == *worker)?
+            .progress?;
+        let before = task.range.map_or(0, |range| range.after);
+        let epochs = f64::from(progress.epoch.saturating_sub(before))
+            + progress.step as f64 / progress.steps.max(1) as f64;
+        let done = PartDone {
+            share: (epochs / f64::from(task.until().saturating_sub(before))).min(1.0),
+            seconds: epochs * f64::from(task.images.train) / progress.images_per_second,
+        };
+        done.seconds.is_finite().then_some((leased.task, done))
+    };
+    leased.filter_map(part).collect()
+}
+
+/// The number of workers that will share a build's tasks.
+fn workers(view: &BuildView, plan: &Plan) -> usize {
+    let known = BTreeSet::from_iter(
+        view.attempts
+            .iter()
+            .filter_map(|task| Some(&task.attempts.last()?.worker)),
+    );
+    // Workers that are idle now will get later tasks. The two searches of a confirmation use two.
+    let planned = view.build.workers().max(if plan.confirm.is_over { 1 } else { 2 });
+    view.running.len().max(known.len().min(planned))
+}
+
+/// Names the coordinators that the leader does not hear, and says how many more may fail.
+pub fn group_warning(members: &[MemberView]) -> Option<String> {
+    let is_dead = |member: &&MemberView| member.heard == Some(false);
+    let dead = members
         .iter()
-        .find(|running| running.worker == *worker)?
-        .progress?;
-    let epochs = f64::from(progress.epoch) + progress.step as f64 / progress.steps.max(1) as f64;
-    let seconds = epochs * f64::from(task.images.train) / progress.images_per_second;
-    seconds
-        .is_finite()
-        .then(|| ((epochs / f64::from(task.hyper.epochs)).min(1.0), seconds))
+        .filter(is_dead)
+        .map(|member| format!("{} ({})", member.id, member.address));
+    let subject = match &Vec::from_iter(dead)[..] {
+        [] => return None,
+        [name] => format!("coordinator {name} does"),
+        names => format!("coordinators {} do", names.join(", ")),
+    };
+    let voters = members.iter().filter(|member| member.votes);
+    let alive = voters.clone().filter(|member| !is_dead(member)).count();
+    let outlook = match alive.saturating_sub(voters.count() / 2) {
+        0 | 1 => "one more failure stops".into(),
+        failures => format!("{failures} more failures stop"),
+    };
+    Some(printable(format!(
+        "{subject} not answer, and {outlook} the group; restart what has failed, or replace it with `imgcalc peers add --replace`"
+    )))
 }
 
 /// What slows the build, as one line each.
@@ -113,7 +207,7 @@ pub fn warnings(view: &BuildView) -> Vec<String> {
     let model = view.warnings.cpu_fallback.iter();
     let model = model.map(|why| format!("the model fell back to the CPU: {why}"));
     let build = &view.build;
-    let moved = (build.class() != build.hardware).then(|| {
+    let moved = (build.class() != build.hardware && !build.is_retimed()).then(|| {
         format!(
             "no worker of the hardware class {} was left, so the missing times are measured on {}, with those that they are compared with; all other results are kept",
             build.hardware,
@@ -134,75 +228,9 @@ fn waits_for_store(view: &BuildView) -> bool {
         || (view.running.is_empty() && failures.any(|failure| failure.class == FailureClass::Storage))
 }
 
-/// Estimates the seconds until the build's current workers have completed its tasks, based on how long those so far have taken.
-/// Trainings of the chain that are not chosen yet count at the mean cost of the chosen ones. `None` until a training has begun,
-/// and while a store does not answer.
+/// See [`Cost::seconds_left`].
 pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
-    if plan.complete || waits_for_store(view) {
-        return None;
-    }
-    let build = &view.build;
-    let mut measured = Measured::of(view, plan);
-    let (epoch_seconds, pixel_seconds) = measured.rates()?;
-    measured.left.add(1.0, plan.confirm.ahead);
-    let chain: Vec<f64> = plan
-        .findings
-        .chain
-        .iter()
-        .map(|link| build.epoch_cost(build.shape(link.link.format)))
-        .collect();
-    let unknown = plan.chain_expected.saturating_sub(plan.progress(Stage::Chain).1) as f64;
-    let mean = chain.iter().sum::<f64>() / chain.len().max(1) as f64;
-    let strategies = std::iter::once(&build.strategy).chain(&build.compared);
-    let epochs = strategies.map(|strategy| build.hyper(*strategy != Strategy::Scratch, None).epochs);
-    let epochs: f64 = epochs.map(f64::from).sum();
-    let nets = plan.findings.nets.iter().map(|nets| {
-        let each = f64::from(nets.epochs) * build.epoch_cost(build.shape(nets.format));
-        nets.trainings_unknown() as f64 * each
-    });
-    let trials = build.hyper_search().map_or(0.0, |search| {
-        let found = plan.findings.hyper.as_ref();
-        let epoch = found.map_or(mean, |found| build.epoch_cost(build.shape(found.facts.format)));
-        plan.trials_unknown as f64 * epochs_per_trial(&search.search) * epoch
-    });
-    let whole = plan.baselines_unknown as f64 * f64::from(build.confirm_epochs());
-    let unknown = unknown * mean * epochs + nets.sum::<f64>() + trials + whole;
-    let left = (measured.left.epochs + unknown) * epoch_seconds + measured.left.avif_pixels * pixel_seconds;
-    // The two searches of a confirmation will use a second worker, even if that is idle now.
-    let known = BTreeSet::from_iter(
-        view.attempts
-            .iter()
-            .filter_map(|task| Some(&task.attempts.last()?.worker)),
-    );
-    let least = if plan.confirm.is_over {
-        1
-    } else {
-        known.len().clamp(1, 2)
-    };
-    let workers = view.running.len().max(least) as f64;
-    // Workers share the tasks, but those that depend on one another run in sequence.
-    (left > 0.0).then(|| (measured.longest * epoch_seconds).clamp(left / workers, left))
-}
-
-/// Expected mean number of epochs per trial.
-fn epochs_per_trial(search: &Search) -> f64 {
-    let Some((eta, halving)) = search.algorithm.halving() else {
-        return f64::from(search.epochs.max);
-    };
-    let mut brackets = brackets(search.epochs, eta);
-    if halving == Halving::Asha {
-        brackets.truncate(1);
-    }
-    let (mut trials, mut epochs) = (0.0, 0.0);
-    for bracket in &brackets {
-        trials += f64::from(bracket.trials[0]);
-        let mut before = 0;
-        for (level, reached) in bracket.levels.iter().zip(&bracket.trials) {
-            epochs += f64::from(level - before) * f64::from(*reached);
-            before = *level;
-        }
-    }
-    epochs / trials
+    Cost::of(view, plan).seconds_left
 }
 
 /// Two costs in epochs on pixels: that of the embedding, the design, the chain and the strategies compared with it, as
@@ -274,7 +302,16 @@ mod tests {
                 results: testing::ended(&results),
                 attempts: Vec::new(),
                 running: vec![running; workers],
+                spending: Spending::default(),
             };
+            let mut limited = view.clone();
+            limited.spending.limit = Some("60s".parse().unwrap());
+            limited.spending.seconds = 59.75;
+            let cost = Cost::of(&limited, &limited.plan());
+            assert_eq!(
+                (cost.device_seconds, cost.worker_seconds_total),
+                (59.75, Some(60.0))
+            );
             let mut stalled = view.clone();
             stalled.warnings.silent_store = Some("s3://images".into());
             assert_eq!(time_left(&stalled, &stalled.plan()), None);
@@ -283,6 +320,28 @@ mod tests {
         };
         assert!(left(2) < left(1));
         assert_eq!(left(2), left(9));
+    }
+
+    #[test]
+    fn a_dead_coordinator_is_named_with_the_failures_that_would_stop_the_group() {
+        let warning = |size: u64, dead: u64| {
+            let member = |id| MemberView {
+                id,
+                address: format!("c{id}:4700"),
+                votes: true,
+                leads: id == size,
+                entry: None,
+                heard: Some(id > dead),
+                format: None,
+            };
+            group_warning(&Vec::from_iter((1..=size).map(member))).unwrap_or_default()
+        };
+        assert_eq!(warning(3, 0), "");
+        assert!(
+            warning(3, 1).starts_with("coordinator 1 (c1:4700) does not answer, and one more failure stops")
+        );
+        assert!(warning(5, 1).contains("2 more failures stop"));
+        assert!(warning(5, 2).contains("2 (c2:4700) do not answer, and one more"));
     }
 
     #[test]
@@ -301,9 +360,10 @@ mod tests {
                 results: testing::ended(&results),
                 attempts: Vec::new(),
                 running: Vec::new(),
+                spending: Spending::default(),
             };
             time_left(&view, &view.plan()).unwrap()
         };
-        assert!(left(12) > 2.0 * left(3));
+        assert!(left(24) > 2.0 * left(3));
     }
 }

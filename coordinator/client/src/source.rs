@@ -6,18 +6,21 @@ use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::State;
 use imgcalc_coordinator::peer::{NodeError, read_state};
 use imgcalc_coordinator::replica::log::LogError;
-use imgcalc_coordinator::view::{self, BuildView, Overview, Removal};
+use imgcalc_coordinator::view::{self, BuildView, Members, Overview, Removal};
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::BuildId;
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::from_wire;
 use imgcalc_proto::security::Credentials;
 use imgcalc_proto::v1::builds_client::BuildsClient;
-use imgcalc_proto::v1::{GetRequest, NeedsRequest, OverviewRequest, RemoveRequest};
+use imgcalc_proto::v1::peers_client::PeersClient;
+use imgcalc_proto::v1::{GetRequest, MembersRequest, NeedsRequest, OverviewRequest, RemoveRequest};
 use std::time::{Duration, Instant};
 
 /// How long to wait for a process that holds the directory but has not published its address yet.
 const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
+/// How long to wait for the list of a group's members.
+const MEMBERS_WAIT: Duration = Duration::from_secs(2);
 
 pub enum Source {
     Running(LeaderClient),
@@ -66,6 +69,19 @@ impl Source {
             }
             Source::Offline(state) => Ok(Overview::of(state, |_| None)),
         }
+    }
+
+    /// A warning about dead coordinators. Only the leader knows of them, so call this after a request that has found the leader.
+    pub async fn group_warning(&self) -> Option<String> {
+        let Source::Running(group) = self else {
+            return None;
+        };
+        let reply = group
+            .call_once(MEMBERS_WAIT, PeersClient::members, MembersRequest {})
+            .await
+            .ok()?;
+        let members: Members = from_wire("members", &reply.members_json).ok()?;
+        crate::progress::group_warning(&members.members)
     }
 
     /// What the builds need from their bases.

@@ -1,7 +1,7 @@
 //! The progress and the results of a build, as `--json` and the page's API give them.
 
 use crate::lead::Summary;
-use crate::progress;
+use crate::progress::{self, Cost};
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
 use imgcalc_planning::build::BuildId;
@@ -26,8 +26,11 @@ pub struct Headline<'a> {
     refused: Option<&'a str>,
     tasks_done: usize,
     tasks_expected: usize,
-    seconds_left: Option<f64>,
-    device_seconds: f64,
+    #[serde(flatten)]
+    pub cost: Cost,
+    /// The work that the budget did not pay for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    left_out: Option<String>,
     bytes_read: u64,
     running: &'a [RunningAttempt],
     waits_for: Option<&'a str>,
@@ -40,13 +43,16 @@ pub struct Headline<'a> {
 #[derive(Serialize)]
 pub struct Status<'a> {
     #[serde(flatten)]
-    headline: Headline<'a>,
+    pub headline: Headline<'a>,
     confirmation: Option<&'a Confirmation>,
     #[serde(skip_serializing_if = "Option::is_none")]
     faster: Option<&'a Speedup>,
     guessing: Option<f64>,
     /// Whether a coordinator is running.
     coordinator: bool,
+    /// Names the coordinators that do not answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group_warning: Option<&'a str>,
     bytes_beside: BytesRead,
     batch_size: u32,
     chain: &'a [ChainLink],
@@ -76,8 +82,8 @@ impl<'a> Headline<'a> {
             refused: refusal(&view.phase),
             tasks_done,
             tasks_expected,
-            seconds_left: progress::time_left(view, plan),
-            device_seconds: device_seconds(view),
+            cost: Cost::of(view, plan),
+            left_out: plan.left_out(&view.build),
             bytes_read: progress::bytes_read(view),
             running: &view.running,
             waits_for: waits,
@@ -101,6 +107,7 @@ impl<'a> Status<'a> {
             faster: answer.faster.as_ref(),
             guessing: answer.guessing,
             coordinator,
+            group_warning: None,
             bytes_beside: progress::bytes_beside(view, plan),
             batch_size: plan.findings.batch.unwrap_or(view.build.scratch.batch_size),
             chain: &answer.chain,
@@ -128,9 +135,4 @@ pub fn refusal(phase: &BuildPhase) -> Option<&str> {
         } => Some(reason),
         _ => None,
     }
-}
-
-pub fn device_seconds(view: &BuildView) -> f64 {
-    let took = view.results.values().filter_map(|ended| ended.took_for(&view.id));
-    took.map(|took| took.device_ms() as f64 / 1e3).sum()
 }

@@ -10,12 +10,12 @@ use crate::{first_weights, known_build, notes};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_coordinator::view::{Overview, PoolView};
-use imgcalc_planning::build::BuildId;
+use imgcalc_planning::build::{BuildId, TimedOn};
 use imgcalc_program::{note, printable};
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::builds_client::BuildsClient;
-use imgcalc_proto::v1::{AdoptRequest, SubmitRequest};
+use imgcalc_proto::v1::{AdoptRequest, AmendRequest, SubmitRequest};
 use imgcalc_shared::profile::commonest_class;
 use std::time::Duration;
 
@@ -47,16 +47,8 @@ pub async fn submit(
         Some(hardware) => hardware,
         None => usual_class(&mut source).await?,
     };
-    let mut surroundings = spec_file::surroundings(file, dataset, hardware)?;
+    let surroundings = spec_file::surroundings(file, dataset, hardware)?;
     let overview = source.overview().await?;
-    let come_and_go = !overview.pools.is_empty();
-    let offered = [classes(&overview), vec![&surroundings.hardware]].concat();
-    if !is_pinned
-        && let Some(class) =
-            known_build::class(file, &surroundings, &offered, come_and_go, &mut source).await?
-    {
-        surroundings.hardware = class;
-    }
     let pool = pool_size(&overview).max(file.spec.workers.count.into());
     let mut build = file.spec.resolve(&surroundings)?.on_workers(pool);
     build.is_pinned = is_pinned;
@@ -66,6 +58,13 @@ pub async fn submit(
     if let Some(recorded) = &recorded {
         recorded.limit_rules(&mut build);
     }
+    let offered = [classes(&overview), vec![&surroundings.hardware]].concat();
+    let timed_on = if is_pinned {
+        TimedOn::NamedClass
+    } else {
+        TimedOn::AnyOf(&offered)
+    };
+    let stored = known_build::identify(&mut build, timed_on, Some(&mut source)).await?;
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = records {
         let record_json = to_wire(&records);
@@ -77,9 +76,21 @@ pub async fn submit(
         priority,
     };
     let reply = group.call(BuildsClient::submit, request).await?;
-    notes::leave_note(&build, &source.needs().await?, target);
     let id = BuildId(reply.build);
+    // The machines of pools come and go, so their classes are no reason to measure again.
+    if overview.pools.is_empty()
+        && let Some(amendment) = stored.and_then(|stored| known_build::times_here(&stored, timed_on))
+    {
+        let request = AmendRequest {
+            build: id.to_string(),
+            amendment_json: to_wire(&amendment),
+        };
+        if let Err(why) = group.call(BuildsClient::amend, request).await {
+            note!("warning: the build keeps its earlier times: {why}");
+        }
+    }
     let view = source.view(&id).await?;
+    notes::leave_note(&view.build, &source.needs().await?, target);
     if !reply.known && view.build.width.is_none() {
         note!(
             "warning: this build searches as release a55b8344 did, because a coordinator is older or has never answered; `imgcalc peers list` shows which"

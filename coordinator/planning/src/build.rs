@@ -3,12 +3,17 @@
 mod amendment;
 mod classes;
 mod conversions;
-mod students;
+mod identity;
+mod released;
+mod rules;
 mod width;
 
 pub use amendment::Amendment;
-pub(crate) use classes::is_class;
-pub use width::{RULES, Width};
+pub use classes::{class_threads, is_served, plain_class};
+pub(crate) use classes::{is_class, profile_batch};
+pub use identity::TimedOn;
+pub use rules::RULES;
+pub use width::Width;
 
 use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
@@ -18,14 +23,14 @@ use crate::confirm::faster::Faster;
 use crate::confirm::model::{GALLERY_MAX, ModelSetup};
 use crate::design::Design;
 use crate::embedding::EmbeddingSearch;
-use crate::search::{Budget, HyperSearch, NetSearch, Slots};
+use crate::limit::Grant;
+use crate::search::{Budget, HyperSearch, JointSearch, NetSearch, Slots};
 use crate::sensitivity::Sensitivity;
 use crate::time_budget::TimeBudget;
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
-use imgcalc_shared::model::Model;
 use imgcalc_shared::net::check_shape;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::space::Space;
@@ -83,7 +88,7 @@ pub struct Build {
     /// The model, if there is one. Nothing is then trained, and only the confirmation is planned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<ModelSetup>,
-    /// The search by embedding that finds the formats to train; `None` if buckets are sampled instead.
+    /// The search by embedding that finds the formats to train; `None` if buckets are only sampled.
     pub embedding: Option<EmbeddingSearch>,
     /// The sensitivity analysis that specifies the formats to train; `None` if buckets are sampled instead.
     pub sensitivity: Option<Sensitivity>,
@@ -91,6 +96,9 @@ pub struct Build {
     pub search_nets: Option<NetSearch>,
     /// A search over hyper-parameters after the chain.
     pub search_hyper: Option<HyperSearch>,
+    /// Divides the budget among those searches, and confirms their winner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joint: Option<JointSearch>,
     /// Number of images in a batch when profiling.
     pub batch: u32,
     /// Hardware class on which times are measured, until the build [moves](Build::class).
@@ -104,7 +112,7 @@ pub struct Build {
     /// stands for them all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub baselines_own_training: bool,
-    /// Number of CPU threads per training.
+    /// Number of CPU threads per training, fixed when the build is first submitted.
     pub threads: u16,
     /// Time budgets for the answer. If empty, they default to those that 1/16, 1/8, 1/4, 1/2 and all of the formats meet.
     pub times: Vec<TimeBudget>,
@@ -116,6 +124,9 @@ pub struct Build {
     /// If it only runs the tasks of `imgcalc predict`, where their table is kept. The fields above then mean nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
+    /// The budget with which it was first submitted; see [`Build::limit`]. Not part of the identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Grant>,
     /// Requests made after the build was submitted, in order. Not part of the identity: they add to the build's
     /// findings but never change them.
     pub amendments: Vec<Amendment>,
@@ -129,48 +140,6 @@ pub struct Build {
 }
 
 impl Build {
-    /// The id of this build. Equal builds have equal ids, wherever their data is stored.
-    pub fn id(&self) -> BuildId {
-        let asked = self.confirm.clone().filter(|confirm| !confirm.is_implied);
-        let identity = Build {
-            base: String::new(),
-            dataset_name: String::new(),
-            is_pinned: false,
-            images: self.images.at_start(),
-            confirm: asked.map(|confirm| Confirm {
-                hardware: String::new(),
-                terms: None,
-                ..confirm
-            }),
-            design: self.design.clone().map(|design| Design {
-                has_strong_rivals: false,
-                has_avif: false,
-                ..design
-            }),
-            model: self.model.clone().map(|setup| ModelSetup {
-                model: Model {
-                    via_input: false,
-                    ..setup.model.like_formats()
-                },
-                unread: Vec::new(),
-                title: None,
-                must_answer: false,
-                faster: setup.faster.map(|faster| Faster {
-                    model_seconds: 0.0,
-                    is_measured: false,
-                    ..faster
-                }),
-                ..setup
-            }),
-            amendments: Vec::new(),
-            versions: BuildVersions::default(),
-            width: None,
-            ..self.clone()
-        };
-        let digest = Digest::of_value(&("imgcalc-build", 1, &identity)).to_string();
-        BuildId(format!("{}-{}", self.name, &digest[..8]))
-    }
-
     /// The first release that can read it.
     pub fn release(&self) -> Release {
         use Release::{A55b8344, E82cca72, V0_3};
@@ -183,6 +152,14 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             self.net.release(),
+            Release::V0_5.when(self.joint.is_some()),
+            Release::V0_5.when(
+                self.search_nets
+                    .as_ref()
+                    .is_some_and(|search| !search.space.can_share_weights()),
+            ),
+            Release::V0_5.when(self.budget.is_some()),
+            Release::V0_5.when(self.embedding.as_ref().is_some_and(|search| search.with_chain)),
             Release::V0_4.when(self.table.is_some() || self.is_pinned),
             Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
             Release::V0_4.when(self.faster().is_some_and(|faster| faster.is_measured)),

@@ -17,6 +17,7 @@
 //! - [`guard`]: the tests that keep a mean from hiding one of them.
 //! - [`gain`]: where a speed-up comes from.
 //! - [`result`]: the decisions, and what to use.
+//! - [`joint`]: what differs after a joint search, which has chosen the finalists itself.
 //! - [`model`]: what differs for a model, which is never trained.
 //! - [`faster`]: students and variants that make a model faster.
 //! - [`levers`]: the same check for quantisation and incremental inference.
@@ -29,6 +30,7 @@ pub mod field;
 pub mod gain;
 mod groups;
 pub(crate) mod guard;
+pub mod joint;
 pub mod ladder;
 pub mod levers;
 pub mod mean;
@@ -143,16 +145,13 @@ pub struct Reference {
     /// Whether the rule of [`recall`] applies. It does not in a confirmation from before version 0.4.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub protects_classes: bool,
-    /// Whether [`guard`] tests a model's candidates, and students are calibrated. Neither is so before version 0.5.0.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub proves_repairs: bool,
     /// Whether the groups are of near-duplicates, so that each proves no more than one image.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub groups_count_once: bool,
     /// The mean size of those groups, for a trained detector. Its bootstrap does not know them, so its bounds are widened instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_size: Option<f64>,
-    /// The version of the planner; see [`crate::build::RULES`]. It may be later than the build's. `None` before version 0.5.0, and for a model.
+    /// The version of the planner; see [`crate::build::RULES`]. It may be later than the build's. `None` before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules: Option<Release>,
 }
@@ -173,7 +172,6 @@ impl Confirm {
             Release::of_all([
                 terms.rules.unwrap_or(Release::A55b8344),
                 Release::V0_3.when(terms.has_details),
-                Release::V0_5.when(terms.proves_repairs),
                 Release::V0_4
                     .when(terms.protects_classes || terms.groups_count_once || self.recall.is_some()),
             ])
@@ -239,8 +237,13 @@ impl Confirm {
                 link_gbit: other.link_gbit,
                 hardware: other.hardware.clone(),
                 // A correction of the reference replaces the earlier answer, so there is nothing to pick from.
+                // A model's reference needed none, and its later rules are another test.
                 terms: self.terms.map(|terms| Reference {
-                    rules: other.terms.and_then(|terms| terms.rules),
+                    rules: if terms.has_details {
+                        terms.rules
+                    } else {
+                        other.terms.and_then(|terms| terms.rules)
+                    },
                     ..terms
                 }),
                 ..self.clone()

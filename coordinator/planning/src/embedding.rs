@@ -11,14 +11,17 @@
 //!
 //! From each inference-time bucket, the walk takes the format with the highest agreement: the net finds in it what it finds in
 //! the others. Between buckets, agreement would favour the middle of any space. So for a time budget, the walk recommends the
-//! step that is most like the densest format.
+//! step that is most like the densest format. For a budget of bytes, all formats compete by that likeness.
 
+mod bytes;
 mod map;
 mod search;
 mod vectors;
 mod walk;
 
+pub(crate) use bytes::ranked_for_bytes;
 pub use map::coordinates;
 pub use search::{EmbeddingFacts, EmbeddingSearch};
+pub(crate) use vectors::cosines_to;
 pub(crate) use walk::highest_within;
 pub use walk::{FormatCost, Step, TraceError, best_within, trace};

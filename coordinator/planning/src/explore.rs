@@ -25,7 +25,7 @@ use imgcalc_shared::task::{EpochPoint, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 
-pub use assemble::{Deployed, Findings, TrainedLink, best_batch};
+pub use assemble::{Deployed, Division, Findings, TrainedLink, best_batch};
 pub use bytes::{BytesRead, TrainingBytes};
 pub use nets::{NetCandidate, NetSearchFacts, NetStatus};
 pub use recommendation::Recommendation;
@@ -268,10 +268,9 @@ impl Answer {
             .collect();
         let accuracy = |candidate: &Candidate| candidate.rank.or(candidate.accuracy).unwrap_or(-1.0);
         let unverified = self.unverified(query);
-        let place = |candidate: &Candidate| {
-            let place = unverified.iter().position(|one| one.format == candidate.format);
-            place.unwrap_or(usize::MAX)
-        };
+        let formats = unverified.iter().map(|candidate| candidate.format);
+        let places: std::collections::BTreeMap<Format, usize> = formats.zip(0..).collect();
+        let place = |candidate: &Candidate| places.get(&candidate.format).copied().unwrap_or(usize::MAX);
         admitted.sort_by(|a, b| {
             let better = accuracy(b).total_cmp(&accuracy(a));
             better

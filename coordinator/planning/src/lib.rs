@@ -7,6 +7,8 @@
 
 pub mod time_budget;
 
+pub mod limit;
+
 pub mod bucket;
 pub mod chain;
 pub mod search;
@@ -21,6 +23,8 @@ pub mod confirm;
 pub mod versions;
 
 pub mod build;
+
+pub mod budget;
 pub mod spec;
 
 pub mod explore;

@@ -25,6 +25,9 @@
 //! 7. **A closed worker gets nothing,** and an excluded pair is never assigned. A task that failed on a machine
 //!    goes to another machine if any other could ever take it.
 //! 8. **A worker that is bound to a base** gets only tasks whose data is there.
+//! 9. **The training that most work waits for gets the most GPUs.** Before rules 5 and 6, a training takes the free
+//!    worker with the most GPUs, and by rule 4 the longest path chooses first. Baselines and compared strategies may be ready
+//!    earlier, so they leave one such worker free if another will do. Other tasks use one GPU, and take the worker with the fewest.
 //!
 //! The same problem always has the same solution.
 
@@ -32,10 +35,11 @@ mod board;
 #[cfg(test)]
 mod tests;
 
-use crate::plan::Planned;
+use crate::plan::{Planned, Stage};
 use board::Board;
 use imgcalc_shared::format::Family;
-use imgcalc_shared::task::TaskId;
+use imgcalc_shared::profile::class_has_gpu;
+use imgcalc_shared::task::{Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -80,6 +84,18 @@ pub struct Ready {
     pub parent: Option<TaskId>,
     /// The family whose columns it reads or makes.
     pub family: Option<Family>,
+    pub gpus: GpuDemand,
+}
+
+/// Which worker suits a task, if workers differ in their GPUs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GpuDemand {
+    /// It cannot use several.
+    One,
+    /// A training that the searches or the answer wait for.
+    Most,
+    /// A training that runs beside those.
+    Spare,
 }
 
 /// A worker, waiting or busy.
@@ -109,6 +125,17 @@ pub enum Busy {
     Work,
 }
 
+impl Worker {
+    /// Whether it has a GPU, and the devices that its trainings use. Its hardware class ends in their number, such as `-d4`.
+    fn devices(&self) -> (bool, u16) {
+        let count = self
+            .hardware
+            .rsplit_once("-d")
+            .and_then(|(_, count)| count.parse().ok());
+        (class_has_gpu(&self.hardware), count.unwrap_or(1))
+    }
+}
+
 impl Busy {
     /// `profile` says whether the task is a profile.
     pub fn of(profile: bool) -> Busy {
@@ -132,10 +159,15 @@ impl Ready {
             build,
             path: planned.path,
             exclusive: planned.task.is_profile(),
-            hardware: planned.task.hardware().map(str::to_string),
+            hardware: planned.class().map(str::to_string),
             base: base.clone(),
             parent: planned.task.parent(),
             family: planned.task.family(),
+            gpus: match (&planned.task, planned.stage) {
+                (Task::Train(_), Stage::Baseline | Stage::Compared) => GpuDemand::Spare,
+                (Task::Train(_), _) => GpuDemand::Most,
+                _ => GpuDemand::One,
+            },
         }
     }
 }

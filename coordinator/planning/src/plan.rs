@@ -11,17 +11,23 @@
 mod chain;
 mod columns;
 mod confirm;
+mod cutoff;
 mod deploy;
 mod design;
 mod draft;
 mod embedding;
+mod forecast;
+mod joint;
 mod nets;
+mod outlook;
 mod pace;
 mod path;
+mod prices;
 mod profile;
 mod recipe;
 mod rehearsal;
 mod results;
+mod retime;
 mod scaling;
 mod stage;
 #[doc(hidden)]
@@ -37,14 +43,17 @@ use crate::explore::{Answer, Findings};
 use crate::performance::is_better_than_guessing;
 pub use confirm::ConfirmProgress;
 use draft::Draft;
+pub use forecast::Forecast;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TaskId, TrainTask, Trained};
 use imgcalc_shared::training::Representation;
+pub use outlook::{Outlook, Ruling, Situation};
 pub use pace::Pace;
 pub use path::CriticalPath;
-pub use rehearsal::{Rehearsal, TRIALS_GUESSED, Unrehearsed, ready_after, rehearse};
+pub use prices::{PartDone, Prices};
+pub use rehearsal::{Rehearsal, TRIALS_GUESSED, Unrehearsed, ready_after, rehearse, rehearse_at};
 pub use results::{Ended, Results};
-pub use scaling::{Scaling, Timeline};
+pub use scaling::{Scaling, SimulatedPool, Timeline};
 use serde::{Deserialize, Serialize};
 pub use stage::Stage;
 use std::collections::BTreeSet;
@@ -100,6 +109,8 @@ pub struct Plan {
     pub nets_unknown: usize,
     pub confirm: ConfirmProgress,
     pub findings: Findings,
+    /// The stages of which the budget has left tasks out.
+    pub cut_stages: BTreeSet<Stage>,
     /// Formats that fit the images of the dataset, densest first, and then those with learned tables.
     pub feasible: Vec<Format>,
     /// Why the build cannot continue. This is known before the chain begins.
@@ -208,10 +219,16 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let per_build = usize::from(build.buckets_sampled) * usize::from(build.formats_per_bucket);
     let mut chain_expected = match &build.sensitivity {
         Some(sensitivity) => sensitivity.formats.len(),
-        None if build.design.is_some() || build.model.is_some() || build.table.is_some() => 0,
+        None if build.design.is_some()
+            || build.model.is_some()
+            || build.table.is_some()
+            || build.joint.is_some() =>
+        {
+            0
+        }
         None => per_build.min(feasible.len()),
     };
-    let mut refused = unknown_start(build, results);
+    let mut refused = unknown_start(build, results).or_else(|| joint::lacks_budget(build));
     let trains = build.model.is_none() && build.table.is_none();
     if refused.is_none() && trains {
         profile::plan(&mut draft);
@@ -220,9 +237,17 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let (mut chain_complete, mut complete, mut searching) = (!trains, !trains, None);
     let mut ahead = path::whole_chain(build, &feasible);
     let mut has_recipe = !build.compares_recipes();
+    let mut final_test = None;
     if profiled && refused.is_none() && trains {
         refused = profile::refuse(build, &feasible, &draft.findings);
-        if refused.is_none() {
+        if let Some(search) = build.joint.filter(|_| refused.is_none()) {
+            let progress = joint::plan(&mut draft, search);
+            has_recipe = draft.findings.recipes.is_some();
+            chain_complete = has_recipe || draft.findings.nets.is_some();
+            complete = deploy::plan(&mut draft, has_recipe);
+            searching = progress.trials;
+            final_test = progress.test;
+        } else if refused.is_none() {
             let chain = chain::plan(&mut draft);
             chain_expected = chain.expected;
             chain_complete = chain.complete;
@@ -230,7 +255,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
             let nets = nets::plan(&mut draft, &chain);
             let (trials, running) = trials::plan(&mut draft, &chain, nets);
             if !has_recipe && chain.sampled && nets && trials {
-                has_recipe = recipe::plan(&mut draft);
+                has_recipe = draft.optionally(recipe::plan);
             }
             complete = deploy::plan(&mut draft, chain.complete && nets && trials && has_recipe);
             searching = running;
@@ -239,18 +264,24 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     // The baselines wait only for their batch size, or for a shared net. A refused build must not spend a training on them.
     let mut baselines_unknown = 0;
     match refused {
-        None if build.table.is_some() => {}
+        None if build.table.is_some() || build.joint.is_some() => {}
         None if profiled && build.design.is_some() && draft.shared_net().is_none() => {}
         None if profiled || !(build.scratch.batch_auto || build.design.is_some()) => baselines(&mut draft),
         None => baselines_unknown = build.baseline_inputs().len(),
         Some(_) => {}
     }
-    let confirm = confirm::plan(&mut draft, profiled && has_recipe && refused.is_none());
+    let confirm = confirm::plan(
+        &mut draft,
+        profiled && has_recipe && refused.is_none(),
+        final_test.as_ref(),
+    );
     let refused = refused.or(draft.refused.take());
     if refused.is_none() {
         columns::plan(&mut draft);
         complete &= deploy::repeat(&mut draft);
+        retime::plan(&mut draft);
     }
+    let cut_stages = draft.cuts.stages.clone();
     let (mut tasks, findings) = draft.finish();
     // Only now, so that lost weights change neither the choice of tasks nor the findings.
     for planned in tasks.iter_mut().filter(|planned| results.is_lost(&planned.id)) {
@@ -282,7 +313,9 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         refused,
         complete,
         trials: searching,
+        cut_stages,
     }
+    .within_budget(build)
 }
 
 /// Why a build cannot start: it uses the weights of a training that has no result here.

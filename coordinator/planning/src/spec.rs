@@ -7,6 +7,7 @@ mod design;
 mod embedding;
 mod faster;
 pub mod folder;
+mod joint;
 pub mod preset;
 mod protect;
 mod resolve;
@@ -20,6 +21,7 @@ mod training;
 
 use crate::bucket::Choice;
 use crate::confirm::model::Store;
+use crate::limit::Limit;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{BlockShape, Sampling};
@@ -49,6 +51,9 @@ pub struct Spec {
     pub base: String,
     /// Name of the dataset in the base.
     pub dataset: String,
+    /// The most worker time or money for the searches and the confirmation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Limit>,
     /// Name of a model in the base, which is tested as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
@@ -67,7 +72,7 @@ pub struct Spec {
     /// The fields as written, if a preset applies.
     #[serde(skip)]
     overrides: Option<toml::Table>,
-    /// How the formats to train are found: `chain`, `design`, `embedding` or `sensitivity`.
+    /// How the formats to train are found: `chain`, `design`, `embedding`, `embedding_and_chain` or `sensitivity`.
     #[serde(default)]
     pub method: Method,
     #[serde(default)]
@@ -209,7 +214,7 @@ pub struct AnswerSpec {
 pub struct WorkersSpec {
     /// Number of local worker processes.
     pub count: u16,
-    /// CPU threads per worker. They affect the result of a training, so they are part of its identity.
+    /// CPU threads per worker. They affect the result of a training, so a build keeps those of its first submission.
     pub threads: u16,
 }
 

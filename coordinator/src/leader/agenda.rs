@@ -97,6 +97,10 @@ impl Agenda {
         &self.tasks
     }
 
+    pub(super) fn task(&self, id: &TaskId) -> Option<&Planned> {
+        self.at.get(id).map(|at| &self.tasks[*at])
+    }
+
     /// How long its tasks take.
     pub(super) fn pace(&self) -> &Pace {
         &self.pace

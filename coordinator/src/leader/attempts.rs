@@ -26,6 +26,7 @@ impl Core {
             };
         };
         held.heard_at_ms = now_ms;
+        held.alive_at_ms = now_ms;
         held.reads = update.reads;
         held.silent_store = update.warnings.silent_store;
         if let Some(why) = update.warnings.cpu_fallback {
@@ -49,9 +50,8 @@ impl Core {
             );
             self.logbook.write(&held.build, &held.worker.name, &line);
         }
-        let (task, build) = (held.task, held.build.clone());
         Directive {
-            stop: (!self.is_wanted(&build, task)).then(|| "no running build wants the task".into()),
+            stop: (!self.is_wanted(update.task)).then(|| "no running build wants the task".into()),
             drain,
             unknown_worker,
         }
@@ -104,11 +104,14 @@ impl Core {
 
     pub(super) fn fail(&mut self, task: TaskId, token: u64, failure: Failure, now_ms: u64) {
         let held = self.take_held(token);
+        // A budget does not pay for the time that it takes to notice a dead worker.
+        let paid = held.as_ref().filter(|held| self.has_budget(&held.build));
+        let at_ms = paid.map_or(now_ms, |held| self.ran_until_ms(held, now_ms));
         let effect = self.propose(Command::Fail {
             task,
             token,
             failure: failure.clone(),
-            at_ms: now_ms,
+            at_ms,
         });
         let given_up = matches!(effect, Effect::Quarantined { .. });
         if given_up || matches!(effect, Effect::Reopened { .. }) {

@@ -16,12 +16,17 @@ impl Core {
         tokens_after: u64,
         now_ms: u64,
     ) -> Result<(BuildId, bool), LeaderError> {
-        let id = build.id();
         build.versions = BuildVersions::new(self.versions_of_new_builds().into_owned());
         // Until all coordinators are upgraded, builds follow the rules that all of them know.
         build.limit_rules(self.state.format());
+        let id = build.id();
         build.is_pinned &= self.state.format() >= Release::V0_4.ledger_format();
         build.keep_students_of(self.state.builds().values().map(|stored| &stored.build));
+        let budget = build
+            .budget
+            .map(|asked| self.grant_budget(&id, asked.limit, now_ms))
+            .transpose()?;
+        build.budget = budget;
         let effect = self.propose(Command::Submit {
             build,
             priority,
@@ -34,6 +39,11 @@ impl Core {
         let known = matches!(effect, Effect::Submitted { known: true, .. });
         let words = if known { "submitted again" } else { "submitted" };
         self.logbook.write(&id, "coordinator", words);
+        if let Some(raise) = budget.map(Amendment::Grant)
+            && !self.state.builds()[&id].build.covers(&raise)
+        {
+            self.amend(id.clone(), raise, now_ms)?;
+        }
         self.call_back(&id, now_ms)?;
         Ok((id, known))
     }
@@ -74,6 +84,7 @@ impl Core {
         amendment: Amendment,
         now_ms: u64,
     ) -> Result<bool, LeaderError> {
+        let amendment = self.paid_for(&build, amendment, now_ms)?;
         let words = format!("asked for {amendment}");
         let command = Command::Amend {
             build: build.clone(),

@@ -3,7 +3,7 @@
 use super::agenda::Agenda;
 use super::core::Core;
 use super::request::LeaderError;
-use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::build::{Amendment, Build, BuildId, plain_class};
 use imgcalc_shared::profile::{class_has_gpu, class_serves, commonest_class};
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl Core {
         self.stranded.looked_at_ms = now_ms;
         let refuge = |(id, agenda): (&BuildId, &Agenda)| {
             let ready = agenda.ready().into_iter().flatten();
-            let wanted = ready.filter_map(|planned| planned.task.hardware());
+            let wanted = ready.filter_map(|planned| planned.class());
             Some((
                 id.clone(),
                 self.refuge(&self.state.builds()[id].build, wanted.collect(), now_ms)?,
@@ -48,7 +48,7 @@ impl Core {
     /// Brings a build back that has moved, if the user has now named its first class.
     pub(super) fn call_back(&mut self, id: &BuildId, now_ms: u64) -> Result<(), LeaderError> {
         let build = &self.state.builds()[id].build;
-        if build.is_pinned && build.class() != build.hardware {
+        if build.is_pinned && plain_class(build.class()) != build.hardware {
             let class = build.hardware.clone();
             self.amend(id.clone(), Amendment::Hardware { class, anew: true }, now_ms)?;
         }

@@ -13,7 +13,7 @@ use crate::replica::log::ENTRY_BYTES_MAX;
 use crate::view::{self, BuildView};
 use imgcalc_cluster::scale::Pools;
 use imgcalc_planning::build::BuildId;
-use imgcalc_planning::plan::Results;
+use imgcalc_planning::plan::{Outlook, Results};
 use imgcalc_shared::task::{TaskId, Versions};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,6 +56,10 @@ pub(crate) struct Core {
     /// Builds that get no workers until they are submitted, resumed or amended again.
     pub(super) set_aside: BTreeSet<BuildId>,
     pub(super) not_before_ms: BTreeMap<TaskId, u64>,
+    /// For each running build with a budget, what its rest costs.
+    pub(super) outlooks: BTreeMap<BuildId, Outlook>,
+    /// Ready tasks that no budget can pay for at present.
+    pub(super) deferred: BTreeSet<TaskId>,
     pub(super) exclusions: Exclusions,
     /// For each build, the first report that its model did not run on a worker's GPU.
     pub(super) cpu_fallbacks: BTreeMap<BuildId, String>,
@@ -83,7 +87,8 @@ impl Core {
                 exclusions.failed(&state, *id, attempt);
             }
             // Workers had no leader to report to: the lease starts again at the first check.
-            if let Some((token, held)) = Held::of(*id, record, u64::MAX) {
+            if let Some((token, mut held)) = Held::of(*id, record, u64::MAX) {
+                held.alive_at_ms = held.alive_at_ms.max(state.account(&held.build).reading.at_ms);
                 workers.held.insert(token, held);
             }
         }
@@ -99,6 +104,8 @@ impl Core {
             agendas: BTreeMap::new(),
             set_aside: BTreeSet::new(),
             not_before_ms: BTreeMap::new(),
+            outlooks: BTreeMap::new(),
+            deferred: BTreeSet::new(),
             exclusions,
             cpu_fallbacks: BTreeMap::new(),
             looked_at_ms: u64::MAX,
@@ -245,7 +252,12 @@ impl Core {
                     None => BuildView::of(&self.state, &build, running),
                 };
                 let warnings = self.warnings(&build);
-                let view = view.map(|view| BuildView { warnings, ..view });
+                let spending = self.recorded_spending(&build);
+                let view = view.map(|view| BuildView {
+                    warnings,
+                    spending,
+                    ..view
+                });
                 self.reply(reply, view.ok_or_else(|| no_build(&build)));
             }
             Request::Logs { build, reply } => {
@@ -330,12 +342,14 @@ impl Core {
             self.raise_versions(now_ms);
             self.withdraw_conversions(now_ms);
             self.move_stranded(now_ms);
+            self.take_readings(now_ms);
         }
         if std::mem::take(&mut self.must_assign) || time_passed {
             let planned = self.replan(now_ms);
+            let has_cut = self.keep_budgets(now_ms);
             self.assign(now_ms);
             let widened = self.add_slots(now_ms);
-            self.must_assign = planned > 0 || widened;
+            self.must_assign = planned > 0 || widened || has_cut;
         }
         if time_passed {
             self.release_idle(now_ms);
@@ -386,8 +400,11 @@ impl Core {
             Effect::Reopened { task, .. } => agendas.for_each(|agenda| agenda.give_back(task)),
             Effect::Committed { task } => {
                 let free = |task: &TaskId| self.state.is_free(task);
-                self.agendas
-                    .retain(|_, agenda| !agenda.commit(task, &self.state, free));
+                self.agendas.retain(|id, agenda| {
+                    // A baseline that was cut off returns to the plan with its result.
+                    let may_return = !agenda.wants(task) && self.state.builds()[id].build.cutoff().is_some();
+                    !may_return && !agenda.commit(task, &self.state, free)
+                });
             }
             Effect::Quarantined { task } => self.agendas.retain(|_, agenda| !agenda.wants(task)),
             // A paused or cancelled build is still shown, so it keeps its agenda.
@@ -404,7 +421,7 @@ impl Core {
                 self.cpu_fallbacks.retain(|id, _| !builds.contains(id));
             }
             Effect::Retried { .. } | Effect::Changed => self.agendas.clear(),
-            Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}
+            Effect::Metered | Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}
         }
     }
 

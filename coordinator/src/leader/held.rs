@@ -18,7 +18,9 @@ pub(super) struct Held {
     pub(super) build: BuildId,
     /// Number of the worker's request that the lease answered.
     pub(super) sequence: u64,
-    started_at_ms: u64,
+    pub(super) started_at_ms: u64,
+    /// When it was last known to run. Unlike `heard_at_ms`, this does not move while no report can arrive.
+    pub(super) alive_at_ms: u64,
     pub(super) heard_at_ms: u64,
     pub(super) progress: Option<Progress>,
     pub(super) curve: Vec<(u32, f64)>,
@@ -50,6 +52,7 @@ impl Held {
             build: attempt.build.clone(),
             sequence: attempt.sequence,
             started_at_ms: attempt.started_at_ms,
+            alive_at_ms: attempt.started_at_ms,
             heard_at_ms,
             progress: None,
             curve: Vec::new(),

@@ -77,7 +77,7 @@ impl Core {
             let base = self.state.builds()[id].build.base.as_str();
             for planned in agenda.ready().into_iter().flatten() {
                 if self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
-                    let of_class = tasks.entry((planned.task.hardware(), base)).or_default();
+                    let of_class = tasks.entry((planned.class(), base)).or_default();
                     of_class.push(agenda.pace().expected(planned));
                 }
             }

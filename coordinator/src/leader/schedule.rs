@@ -30,12 +30,10 @@ impl Core {
 
     /// Whether a running build wants a task: the build it was leased for, or any other. While a plan is
     /// missing the answer is yes, because that plan may contain the task.
-    pub(super) fn is_wanted(&self, build: &BuildId, task: TaskId) -> bool {
-        // A conversion can be withdrawn from a build that continues.
-        let record = self.state.tasks().get(&task);
-        let converts = record.is_some_and(|record| matches!(record.task, Task::Convert(_)));
-        self.is_running(build) && !converts
-            || self.running_agendas().any(|(_, agenda)| agenda.wants(&task))
+    pub(super) fn is_wanted(&self, task: TaskId) -> bool {
+        self.agendas
+            .iter()
+            .any(|(id, agenda)| agenda.wants(&task) && self.is_running(id))
             || self.unplanned().any(|build| self.is_running(build))
     }
 
@@ -68,6 +66,7 @@ impl Core {
                     Ending::Done => "done".to_string(),
                     Ending::Refused(reason) => format!("refused: {reason}"),
                 };
+                self.take_last_reading(&id, now_ms);
                 self.propose(Command::Finish {
                     build: id.clone(),
                     ending,
@@ -100,9 +99,9 @@ impl Core {
         }
     }
 
-    /// Whether a task may start, or has to wait because it failed a moment ago.
+    /// Whether a task may start, or has to wait because it failed a moment ago or its budget cannot pay for it.
     pub(super) fn is_due(&self, task: &TaskId, now_ms: u64) -> bool {
-        self.not_before_ms.get(task).is_none_or(|at| *at <= now_ms)
+        self.not_before_ms.get(task).is_none_or(|at| *at <= now_ms) && !self.deferred.contains(task)
     }
 
     /// The distinct versions that these workers run, each with the positions of its workers.

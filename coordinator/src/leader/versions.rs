@@ -111,8 +111,7 @@ impl Core {
                         && !self.workers.is_draining(name)
                         && facts.base.as_ref().is_none_or(|only| **only == *build.base)
                         && next
-                            .task
-                            .hardware()
+                            .class()
                             .is_none_or(|wanted| class_serves(&facts.hardware, wanted))
                 })
             };

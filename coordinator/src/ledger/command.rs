@@ -1,6 +1,6 @@
 //! The commands of the ledger. The state machine has no clock, so the leader puts the time into each command.
 
-use super::{FIRST_FORMAT, State};
+use super::{FIRST_FORMAT, Reading, State};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::versions::Raise;
 use imgcalc_shared::release::Release;
@@ -89,6 +89,8 @@ pub enum Command {
         failure: Failure,
         at_ms: u64,
     },
+    /// Records what a running build has cost so far.
+    Meter { build: BuildId, reading: Reading },
     /// Moves the ledger to a later format, which every peer can read.
     Upgrade { format: u32 },
     /// Moves a build to a later version of one kind of task.
@@ -120,6 +122,7 @@ impl Command {
             | Command::Lease { .. }
             | Command::Complete { .. }
             | Command::Fail { .. } => FIRST_FORMAT,
+            Command::Meter { .. } => Release::V0_5.ledger_format(),
             Command::Upgrade { .. }
             | Command::Raise { .. }
             | Command::Redo { .. }

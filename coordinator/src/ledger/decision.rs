@@ -141,6 +141,7 @@ impl State {
             | Command::Finish { .. }
             | Command::Remove { .. }
             | Command::Complete { .. }
+            | Command::Meter { .. }
             | Command::Upgrade { .. }
             | Command::Raise { .. }
             | Command::Redo { .. }

@@ -56,6 +56,8 @@ pub enum Effect {
     Quarantined {
         task: TaskId,
     },
+    /// The account of a build has a new reading.
+    Metered,
     /// The ledger has changed in a way that may concern any build.
     Changed,
     /// The command is invalid and changed nothing.

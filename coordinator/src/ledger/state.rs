@@ -1,10 +1,12 @@
 //! The replicated state machine.
 
+mod account;
 mod builds;
 mod check;
 mod maintenance;
 mod record;
 
+pub use account::{Account, Reading};
 pub use record::{Attempt, TaskRecord, TaskState};
 
 use super::{Command, Decision, Effect, Ending, FIRST_FORMAT, Logged, Record};
@@ -49,6 +51,9 @@ pub struct BuildState {
     pub resubmitted_at_ms: Option<u64>,
     /// Builds with higher priority get workers first.
     pub priority: i32,
+    /// See [`State::account`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    account: Option<Account>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +96,7 @@ impl State {
         &self.worked_ms
     }
 
-    /// When an attempt last started or ended, in milliseconds since 1970; 0 if there was none.
+    /// When an attempt last started or ended or was known to run, in milliseconds since 1970; 0 if there was none.
     pub fn last_ms(&self) -> u64 {
         let last = |record: &Arc<TaskRecord>| {
             let took = record.ended().and_then(|ended| ended.took.as_ref());
@@ -100,7 +105,16 @@ impl State {
             let attempts = attempts.map(|attempt| attempt.failed_at_ms.unwrap_or(attempt.started_at_ms));
             spans.map(|(_, until)| *until).chain(attempts).max()
         };
-        self.tasks.values().filter_map(last).max().unwrap_or(0)
+        let readings = self
+            .builds
+            .values()
+            .filter_map(|state| Some(state.account?.reading.at_ms));
+        self.tasks
+            .values()
+            .filter_map(last)
+            .chain(readings)
+            .max()
+            .unwrap_or(0)
     }
 
     pub fn builds(&self) -> &BTreeMap<BuildId, BuildState> {
@@ -186,6 +200,7 @@ impl State {
                 let is_retried = |effect: &Effect| matches!(effect, Effect::Retried { .. });
                 if tasks.is_empty() || effects.iter().any(is_retried) {
                     effects.extend(self.reopen(builds));
+                    builds.iter().for_each(|id| self.await_answer(id));
                 }
                 return effects;
             }
@@ -246,6 +261,7 @@ impl State {
                 },
                 Decision::Fail { quarantines },
             ) => self.fail(*task, *token, failure, quarantines, *at_ms),
+            (Command::Meter { build, reading }, _) => self.meter(build, *reading),
             (Command::Upgrade { format }, _) => self.upgrade(*format),
             (Command::Raise { build, raise }, _) => self.raise(build, raise),
             (Command::Redo { build, tasks }, _) => self.redo(build, tasks),
@@ -336,8 +352,12 @@ impl State {
             return Effect::AlreadyCommitted { task: id };
         }
         record.committed = Some(token);
-        charge(&mut self.worked_ms, record, at_ms);
-        if let Some(mut ended) = record.lost.take() {
+        let attempt = record.attempts[at].clone();
+        self.charge(&id, at_ms);
+        self.charge_late(&attempt, at_ms);
+        if let Some(record) = self.tasks.get_mut(&id).map(Arc::make_mut)
+            && let Some(mut ended) = record.lost.take()
+        {
             // It keeps its order and its time, because searches have based their decisions on them.
             ended.outcome = Some(outcome.clone());
             record.state = TaskState::Ended(ended);
@@ -362,6 +382,9 @@ impl State {
     }
 
     fn fail(&mut self, id: TaskId, token: u64, failure: &Failure, quarantines: bool, at_ms: u64) -> Effect {
+        if self.tasks.get(&id).and_then(|record| record.lease()) == Some(token) {
+            self.charge(&id, at_ms);
+        }
         let record = self.tasks.get_mut(&id).map(Arc::make_mut);
         let Some(record) = record.filter(|record| record.lease() == Some(token)) else {
             return refused(format!("token {token} does not hold task {id}"));
@@ -370,7 +393,6 @@ impl State {
             attempt.failure = Some(failure.clone());
             attempt.failed_at_ms = Some(at_ms);
         }
-        charge(&mut self.worked_ms, record, at_ms);
         record.state = TaskState::Open;
         if quarantines {
             match record.lost.take() {
@@ -381,14 +403,6 @@ impl State {
             return Effect::Quarantined { task: id };
         }
         Effect::Reopened { task: id, token }
-    }
-}
-
-/// Adds the duration of a task's running attempt, which is ending now, to its worker's total.
-fn charge(worked_ms: &mut BTreeMap<String, u64>, record: &TaskRecord, at_ms: u64) {
-    if let (TaskState::Leased, Some(attempt)) = (&record.state, record.attempts.last()) {
-        let took_ms = at_ms.saturating_sub(attempt.started_at_ms);
-        *worked_ms.entry(attempt.worker.clone()).or_default() += took_ms;
     }
 }
 

@@ -34,6 +34,7 @@ function Build({ id, view, query }) {
   return html`<header class="build"><h1>${id} ${state} ${failed}</h1><nav aria-label="Build">${tabs}</nav></header>
     <${Trouble} problem=${build.problem} />
     ${build.value?.refused && html`<p class="trouble">This build cannot be done: ${build.value.refused}</p>`}
+    ${build.value?.group_warning && html`<p class="trouble" role="status">Warning: ${build.value.group_warning}</p>`}
     ${build.value?.worker_warnings?.map(warning => html`<p class="trouble" role="status">Warning: ${warning}</p>`)}
     ${build.value && html`<${View} key=${query} id=${id} build=${build.value} reload=${build.reload} query=${query} />`}`;
 }

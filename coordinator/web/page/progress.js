@@ -29,9 +29,11 @@ export function Progress({ id, build, reload }) {
         <span class="number">${stage.done.toLocaleString()}/${stage.all.toLocaleString()}</span></li>`)}</ul>
       <p class="quiet">${[
         build.state === 'running' && build.seconds_left >= 1 && `About ${duration(build.seconds_left)} left.`,
-        `${duration(build.device_seconds)} of worker time used, ${bytes(build.bytes_read)} read.`,
+        ...build.cost_facts.map(([label, words]) => `${label[0].toUpperCase()}${label.slice(1)}: ${words}.`),
+        `${bytes(build.bytes_read)} read.`,
         build.state === 'running' && build.pause_seconds > 30 && `This build is large, so it is updated only every ${duration(build.pause_seconds)}.`,
       ].filter(Boolean).join(' ')}</p>
+      ${build.left_out && html`<p class="quiet">Left out: ${build.left_out}.</p>`}
       ${build.waits_for && html`<p class="trouble">Waiting for ${build.waits_for}.</p>`}
       ${build.missing.length > 0 && html`<div class="trouble"><b>Missing</b><ul>${build.missing.map(missing => html`<li>${missing}</li>`)}</ul></div>`}
     </section>

@@ -157,7 +157,7 @@ fn head(answer: &Answer, facts: &ReportFacts) -> String {
     let doubt = match answer.doubtful() {
         (0, _) => String::new(),
         (doubtful, all) => format!(
-            " A ? marks doubtful times ({} of {}): other work was running during the measurement, so they may be too high.",
+            " A ? marks doubtful times ({} of {}): other work was running during the measurement, so they may be too high. <code>imgcalc profile measure</code> measures them again.",
             count(doubtful as u64),
             count(all as u64)
         ),

@@ -19,6 +19,8 @@ pub struct Found {
     pub trained: Vec<Training>,
     /// All formats, the best first.
     pub candidates: Vec<Candidate>,
+    /// The same under a budget of bytes that all of them meet.
+    pub for_bytes: Vec<Candidate>,
     /// In epochs on full-size images, as `imgcalc plan` counts them.
     pub planned_cost: f64,
     pub embedding: Option<EmbeddingFacts>,
@@ -61,6 +63,7 @@ fn found(builds: &Builds, name: &str, spec: &str) -> anyhow::Result<Found> {
         control: status.control,
         embedding: status.embedding,
         candidates: builds.json(&["explore", &build, "--all", "--json"])?,
+        for_bytes: builds.json(&["explore", &build, "--space=1024KiB", "--json"])?,
         planned_cost: builds
             .json::<Priced>(&["plan", &builds.spec(name).display().to_string(), "--json"])?
             .cost_epochs,

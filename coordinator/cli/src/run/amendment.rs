@@ -10,6 +10,7 @@ use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::budget::Limit;
 use imgcalc_planning::build::Amendment;
 use imgcalc_program::note;
 use imgcalc_proto::client::CallError;
@@ -26,6 +27,9 @@ pub(crate) struct HowArgs {
     /// stop the build.
     #[arg(long, short)]
     wait: bool,
+    /// The budget that the build gets before the amendment.
+    #[arg(skip)]
+    raise: Option<Limit>,
     #[command(flatten)]
     pub(crate) answer: AnswerArgs,
 }
@@ -36,8 +40,13 @@ impl HowArgs {
         HowArgs {
             workers,
             wait: true,
+            raise: None,
             answer: AnswerArgs::default(),
         }
+    }
+
+    pub(crate) fn with_budget(self, raise: Option<Limit>) -> HowArgs {
+        HowArgs { raise, ..self }
     }
 }
 
@@ -60,20 +69,30 @@ pub(crate) async fn amend(
         BuildPhase::Ended { .. } => true,
     };
     let is_known = match amendment {
-        Amendment::Confirm(_) => before.build.covers(amendment),
+        Amendment::Confirm(_) | Amendment::Grant(_) => before.build.covers(amendment),
         _ => before.build.amendments.contains(amendment),
     };
+    if let Some((now, asked)) = before.build.limit().zip(how.raise)
+        && asked.has_unit_of(now)
+        && asked.amount < now.amount
+    {
+        bail!("build {id} already has a budget of {now}, which includes what it has spent; ask for more");
+    }
+    let raise = how.raise.map(|limit| Amendment::Grant(limit.into()));
     match source {
-        _ if over && is_known => Ok(Some(Box::new(before.clone()))),
+        _ if over && is_known && raise.is_none() => Ok(Some(Box::new(before.clone()))),
         Source::Running(group) => {
             if !how.wait {
                 how.answer.refuse_report_without_wait()?;
             }
-            let request = AmendRequest {
+            let request = |amendment: &Amendment| AmendRequest {
                 build: id.to_string(),
                 amendment_json: to_wire(amendment),
             };
-            let known = group.call(BuildsClient::amend, request).await?.known;
+            if let Some(raise) = &raise {
+                group.call(BuildsClient::amend, request(raise)).await?;
+            }
+            let known = group.call(BuildsClient::amend, request(amendment)).await?.known;
             let words = if known { "already requested" } else { "requested" };
             note!("{amendment} for build {id}: {words}");
             if !how.wait {
@@ -86,13 +105,18 @@ pub(crate) async fn amend(
         }
         Source::Offline(_) => {
             let here = LocalCoordinator::open(&target.data_dir, &format!("imgcalc {verb} {id}")).await?;
+            if let Some(raise) = raise {
+                here.peer.amend(id.clone(), raise).await?;
+            }
             here.peer.amend(id.clone(), amendment.clone()).await?;
             first_weights::check(&here.peer.view(id.clone()).await?)?;
             note!(
                 "continuing build {id} in {} with {amendment}",
                 target.data_dir.0.display()
             );
-            here.run(id, how.workers, before.build.threads).await.map(Some)
+            here.run(id, how.workers, before.build.worker_threads())
+                .await
+                .map(Some)
         }
     }
 }

@@ -15,7 +15,8 @@ use imgcalc_cluster::scale::PoolsFile;
 use imgcalc_coordinator::ledger::{BuildPhase, Record};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
-use imgcalc_planning::build::{Amendment, Build};
+use imgcalc_planning::budget::Limit;
+use imgcalc_planning::build::{Amendment, Build, TimedOn, is_served, plain_class};
 use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::plan::{Ended, Stage, plan};
 use imgcalc_planning::spec::DatasetFacts;
@@ -24,7 +25,7 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tokio::task::block_in_place;
 
 #[derive(Debug, Default, clap::Args)]
@@ -41,6 +42,23 @@ pub(crate) struct BuildArgs {
     /// Priority of the build; higher-priority builds get workers first.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     pub(crate) priority: i32,
+    /// The most worker time or money that the build may spend, such as 30min, 400h or 50USD [default: as in the spec].
+    #[arg(long, value_name = "AMOUNT")]
+    pub(crate) budget: Option<Limit>,
+}
+
+/// Reads a spec. `budget` replaces the one that it has.
+pub(crate) fn read_spec(path: &Path, budget: Option<Limit>) -> anyhow::Result<SpecFile> {
+    let mut file = spec_file::read(path)?;
+    file.spec.budget = budget.or(file.spec.budget);
+    Ok(file)
+}
+
+/// Says so if a known build has another budget than its spec asks for.
+pub(crate) fn note_kept_budget(file: &SpecFile, build: &Build) {
+    if let Some(limit) = build.limit().filter(|limit| Some(*limit) != file.spec.budget) {
+        note!("the build keeps its budget of {limit}; a budget can only be raised");
+    }
 }
 
 /// Runs the build until it ends. `what` describes this process to others that want the data directory.
@@ -49,14 +67,15 @@ pub(crate) async fn to_end(
     what: &str,
     target: &Target,
 ) -> anyhow::Result<Box<BuildView>> {
-    let file = spec_file::read(&arguments.spec)?;
+    let file = read_spec(&arguments.spec, arguments.budget)?;
     let dataset = spec_file::dataset(&file)?;
     let workers = arguments.workers.unwrap_or(file.spec.workers.count);
     let own = hardware_class(file.spec.workers.threads, 1)?;
     let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
     let named = file.spec.profile.hardware.as_ref();
     let wanted = named.or(recorded.as_ref().map(|recorded| &recorded.hardware));
-    let mut hardware = wanted
+    let may_move = wanted.is_none();
+    let hardware = wanted
         .filter(|wanted| class_serves(&own, wanted))
         .unwrap_or(&own)
         .clone();
@@ -66,16 +85,7 @@ pub(crate) async fn to_end(
             "profile.hardware = {named:?}: this machine is {hardware:?}; supply a recorded profile with --profile"
         );
     }
-    let mut surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
-    let may_move = wanted.is_none();
-    if may_move
-        && target.has_ledger()?
-        && let Some(class) =
-            known_build::class(&file, &surroundings, &[&own], false, &mut target.source().await?).await?
-    {
-        surroundings.hardware.clone_from(&class);
-        hardware = class;
-    }
+    let surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
     let mut build = file
         .spec
         .resolve(&surroundings)?
@@ -86,7 +96,6 @@ pub(crate) async fn to_end(
     if let Some(recorded) = &recorded {
         recorded.limit_rules(&mut build);
     }
-    let id = build.id();
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = &records
         && build.hardware != hardware
@@ -126,6 +135,18 @@ pub(crate) async fn to_end(
         build.hardware
     );
 
+    let offered = [own.as_str()];
+    let timed_on = if may_move {
+        TimedOn::AnyOf(&offered)
+    } else {
+        TimedOn::NamedClass
+    };
+    let stored = if target.has_ledger()? {
+        known_build::identify(&mut build, timed_on, Some(&mut target.source().await?)).await?
+    } else {
+        known_build::identify(&mut build, timed_on, None).await?
+    };
+
     let data_dir = &target.data_dir;
     let here = LocalCoordinator::open(data_dir, what).await?;
     let peer = &here.peer;
@@ -133,26 +154,27 @@ pub(crate) async fn to_end(
         let adopted = peer.adopt(records).await?;
         note!("imported {adopted} recorded profile results");
     }
-    let (_, known) = peer.submit(build.clone(), arguments.priority).await?;
+    let (id, known) = peer.submit(build.clone(), arguments.priority).await?;
     let view = peer.view(id.clone()).await?;
     first_weights::check(&view)?;
     // The leader would move it too, but only after waiting for other workers.
-    if may_move && view.phase == BuildPhase::Running && !class_serves(&own, view.build.class()) {
-        peer.amend(
-            id.clone(),
-            Amendment::Hardware {
-                class: own.clone(),
-                anew: false,
-            },
-        )
-        .await?;
+    let is_stranded = view.phase == BuildPhase::Running
+        && !(is_served(view.build.class(), &offered) && is_served(view.build.confirming_class(), &offered));
+    let moved = (may_move && is_stranded).then(|| Amendment::Hardware {
+        class: view.build.class_among(&offered).unwrap_or(&own).into(),
+        anew: false,
+    });
+    let retimed = stored.and_then(|stored| known_build::times_here(&stored, timed_on));
+    if let Some(amendment) = retimed.or(moved) {
+        peer.amend(id.clone(), amendment).await?;
     }
-    notes::leave_note(&build, &peer.needs().await?, target);
+    notes::leave_note(&view.build, &peer.needs().await?, target);
     note!(
         "{} build {id} in {}, on {own}",
         if known { "continuing" } else { "started" },
         data_dir.0.display()
     );
+    note_kept_budget(&file, &view.build);
     advise(&build, &surroundings.dataset);
 
     let view = here.run(&id, workers, file.spec.workers.threads).await?;
@@ -198,8 +220,9 @@ pub(crate) async fn on_group(
         "{} build {id} at {}, on {}",
         if known { "continuing" } else { "started" },
         target.place(),
-        imgcalc_program::printable(build.class())
+        imgcalc_program::printable(plain_class(build.class()))
     );
+    note_kept_budget(file, &build);
     advise(&build, &dataset);
     let view = watched(&mut source, &id).await?;
     warn_of_missing(&view);

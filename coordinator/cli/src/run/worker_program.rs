@@ -2,6 +2,8 @@
 
 use crate::show::output::Exit;
 use anyhow::{Context, bail};
+use imgcalc_planning::build::Build;
+use imgcalc_planning::plan::Prices;
 use serde::de::DeserializeOwned;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -78,6 +80,27 @@ pub(crate) fn ask_with<T: DeserializeOwned>(
             (None, _) => bail!("{} was terminated: {}", program.display(), output.status),
         }
     })
+}
+
+/// Times a few training steps of a build's net, with the threads of one worker.
+pub(crate) fn time_net(stderr: Stdio, build: &Build) -> anyhow::Result<Prices> {
+    let options = [
+        ("height", build.size.height.to_string()),
+        ("width", build.size.width.to_string()),
+        ("channels", build.channels.to_string()),
+        ("classes", build.classes.max(2).to_string()),
+        ("threads", build.threads.to_string()),
+        ("base", build.base.clone()),
+    ];
+    let seconds = ask_with(
+        stderr,
+        "pace",
+        options,
+        Path::new(&serde_json::to_string(&build.net)?),
+    )?;
+    let mut prices = Prices::default();
+    prices.note_step(build, &build.net, build.pixel_shape(), seconds);
+    Ok(prices)
 }
 
 fn activity(verb: &str) -> &'static str {

@@ -70,8 +70,9 @@ impl AnswerArgs {
         let plan = view.plan();
         let answer = plan.answer(&view.build);
         let report = report::save(view, &plan, &answer, self.report, target)?;
-        let amended = changed.is_some();
-        let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
+        note_spending(view, &plan);
+        let may_lack_results = changed.is_some() || !plan.cut_stages.is_empty();
+        let (value, above) = changed.unwrap_or_else(|| (value(view, &plan, &answer), String::new()));
         let value = crate::show::aliases::added(value);
         let found = answer.confirmation.as_ref();
         let next = found.map(|found| next(view, found, &["SOURCE".into()], target));
@@ -108,11 +109,11 @@ impl AnswerArgs {
             }
         }
         note!("report: {}", report.display());
-        if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
+        if let Some(search) = fruitless(&view.build, &answer).filter(|_| !may_lack_results) {
             bail!("the search over {search} has no result; `missing` above says why");
         }
         ensure!(
-            amended || plan.chain_expected == 0 || !answer.chain.is_empty(),
+            may_lack_results || plan.chain_expected == 0 || !answer.chain.is_empty(),
             "every training of the chain failed; `missing` above says why"
         );
         ensure!(
@@ -124,11 +125,25 @@ impl AnswerArgs {
     }
 }
 
+/// Says what a build with a budget has spent, and what it could not pay for.
+fn note_spending(view: &BuildView, plan: &Plan) {
+    if let Some(limit) = view.build.limit() {
+        note!(
+            "spent {} of {limit}",
+            limit.with_amount(view.spending.spent()).rounded_up()
+        );
+    }
+    if let Some(left_out) = plan.left_out(&view.build) {
+        note!("{left_out}");
+    }
+}
+
 /// The search, if any, that produced no result in a finished build.
 fn fruitless(build: &Build, answer: &Answer) -> Option<&'static str> {
     let nets = answer.nets.as_ref().and_then(|nets| nets.best);
     let trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
     match (&build.search_nets, &build.search_hyper) {
+        _ if build.joint.is_some() => None,
         (Some(_), _) if nets.is_none() => Some("nets"),
         (_, Some(_)) if trial.is_none() => Some("hyper-parameters"),
         _ => None,
@@ -136,7 +151,7 @@ fn fruitless(build: &Build, answer: &Answer) -> Option<&'static str> {
 }
 
 /// The answer as JSON. The field names are part of the public interface.
-fn value(view: &BuildView, answer: &Answer) -> Value {
+fn value(view: &BuildView, plan: &Plan, answer: &Answer) -> Value {
     let recommendation = |one: &Recommendation| {
         json!({
             "time_max": one.time,
@@ -161,6 +176,7 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
         "best_trial": answer.hyper.as_ref().and_then(|search| search.best.as_ref()),
         "recipes": answer.recipes,
         "missing": answer.missing,
+        "left_out": plan.left_out(&view.build),
     })
 }
 
@@ -249,7 +265,8 @@ pub(crate) fn doubt(answer: &Answer) -> Option<String> {
     (doubtful > 0).then(|| {
         format!(
             "in tables, a `?` marks {doubtful} of {all} inference times as doubtful: other work was running when they were measured, so they may \
-             be too long; to measure again on a quiet machine, use another --data-dir"
+             be too long; on a quiet machine, `imgcalc profile measure {}` measures them again",
+            answer.build
         )
     })
 }
@@ -260,6 +277,8 @@ struct Shown<'a> {
     #[serde(flatten)]
     confirmation: &'a Confirmation,
     lead: Summary,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    left_out: Option<String>,
 }
 
 /// Prints the confirmation of a build that has ended, and writes its report. `source` is for the commands below it.
@@ -275,6 +294,7 @@ pub(crate) fn print_confirmation(
     if let Some(reason) = &plan.refused {
         bail!("the build cannot be done: {reason}");
     }
+    note_spending(after, &plan);
     let answer = plan.answer(&after.build);
     if let Some(found) = &answer.faster {
         super::faster::print(
@@ -304,6 +324,7 @@ pub(crate) fn print_confirmation(
         build: id,
         confirmation,
         lead,
+        left_out: plan.left_out(&after.build),
     };
     output.print(&shown, |_| output::sections([lead::brief(&answer), next]))?;
     note!("the whole answer: imgcalc explore {id}{}", target.flag());

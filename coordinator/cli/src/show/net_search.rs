@@ -208,6 +208,15 @@ fn tasks(plan: &Plan, is_wanted: fn(&Task) -> bool) -> (usize, usize) {
 }
 
 fn measurements(plan: &Plan) -> (usize, usize) {
+    // A joint search has timed them with its profile.
+    if let Some(facts) = plan
+        .findings
+        .nets
+        .as_ref()
+        .filter(|_| plan.findings.division.is_some())
+    {
+        return (facts.measured, facts.measured);
+    }
     tasks(plan, |task| matches!(task, Task::ProfileExecute(_)))
 }
 
@@ -221,7 +230,7 @@ fn words(facts: &NetSearchFacts) -> String {
         format!(", at most {} per image", units::budget(budget, facts.time))
     });
     let state = if facts.is_over { ", finished" } else { "" };
-    format!("{} on {}{within}{state}", facts.algorithm, facts.format)
+    format!("{} on {}{within}{state}", facts.algorithm, facts.input_words())
 }
 
 fn progress(facts: &NetSearchFacts, plan: &Plan) -> String {
@@ -250,7 +259,11 @@ fn time_words(facts: &NetSearchFacts, candidate: &NetCandidate) -> String {
             _ => "waiting to be measured".into(),
         };
     };
-    let took = format!("takes {} per image on {}", units::time(time), facts.format);
+    let took = format!(
+        "takes {} per image on {}",
+        units::time(time),
+        candidate.format.unwrap_or(facts.format)
+    );
     match facts.time_us {
         Some(budget) if time > budget => {
             format!(

@@ -35,7 +35,8 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
         return format!("profiling {profiled}/{profiles}");
     }
     let embedding = plan.progress(Stage::Embedding);
-    if embedding.0 < embedding.1 {
+    let (links_ended, links) = plan.progress(Stage::Chain);
+    if embedding.0 < embedding.1 && links_ended == links {
         return "embedding formats".into();
     }
     let (trained, _) = plan.progress(Stage::Chain);
@@ -74,6 +75,14 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
         ((_, 0), 0) => String::new(),
         ((done, known), more) => format!(", confirmation {done}/{}", known + more),
     };
+    // A joint search has no baselines, and may have no chain.
+    if plan.findings.division.is_some() {
+        let chain = match plan.progress(Stage::Chain) {
+            (_, 0) => String::new(),
+            (done, known) => format!("chain {done}/{known}, "),
+        };
+        return format!("{chain}{nets}{trials}{}", confirmation.trim_start_matches(", "));
+    }
     let first = match plan.progress(Stage::Design) {
         (_, 0) => format!("chain {trained}/{}", plan.chain_expected),
         (done, known) => format!("design {done}/{known}"),

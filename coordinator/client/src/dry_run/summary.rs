@@ -41,7 +41,9 @@ pub struct Summary {
     /// Of the whole build. The two fields before it count only the chain.
     pub scaling: Option<Scaling>,
     pub time_budgets: Vec<ResolvedBudget>,
+    /// Worker hours of all stages, and their price.
     pub hours: Option<f64>,
+    pub money: Option<f64>,
     pub simplified: bool,
     pub confirmation: Option<Forecast>,
     pub cost_epochs: f64,

@@ -66,7 +66,7 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
 }
 
 /// What a build does with a model, which takes one core these seconds.
-pub(super) fn model(setup: &ModelSetup, choice_images: u32, seconds: f64) -> Vec<(&'static str, String)> {
+pub(super) fn model(setup: &ModelSetup, choice_images: u32) -> Vec<(&'static str, String)> {
     let claim = if setup.outputs.is_empty() && setup.faster.iter().all(|faster| faster.labels.is_empty()) {
         "changed answers"
     } else {
@@ -94,13 +94,6 @@ pub(super) fn model(setup: &ModelSetup, choice_images: u32, seconds: f64) -> Vec
         ));
     }
     facts.push(("chosen on", format!("{choice_images} images")));
-    facts.push((
-        "hours",
-        format!(
-            "about {} of one core, which workers share",
-            crate::units::duration(seconds)
-        ),
-    ));
     facts
 }
 
@@ -127,8 +120,12 @@ pub(super) fn embedding(build: &Build, facts: &EmbeddingFacts) -> String {
         Some(search) if search.verify => "and trained",
         _ => "but not trained",
     };
+    let sampled = match &build.embedding {
+        Some(search) if search.with_chain => format!(" ({} sampled by the chain)", build.buckets_sampled),
+        _ => String::new(),
+    };
     format!(
-        "{}, with one format in each recommended by embedding {verified}; the embedding costs {:.1} epochs on pixels",
+        "{}{sampled}, with one format in each recommended by embedding {verified}; the embedding costs {:.1} epochs on pixels",
         build.buckets, facts.cost_epochs
     )
 }
@@ -178,7 +175,7 @@ pub(super) fn nets(facts: &NetSearchFacts, search: &NetSearch) -> String {
         "{} candidates{of} measured{scored}, {}{fast} trained for {} epochs each ({}{rounds}), on {}",
         facts.candidates.len(),
         facts.chosen().len(),
-        search.epochs,
+        facts.epochs,
         search.algorithm,
         facts.format
     )
@@ -251,10 +248,10 @@ pub(super) fn scaling(scaling: Option<Scaling>, seconds: Option<f64>) -> Vec<(&'
         "{} task(s), about {length}, however many workers there are",
         scaling.tasks_in_sequence
     );
-    if seconds.is_none() && 2.0 * scaling.cost_longest > scaling.cost_in_sequence {
+    if 2.0 * scaling.cost_longest > scaling.cost_in_sequence {
         sequence += &format!(
-            "; one takes {:.1}, which only a worker's --devices can shorten",
-            scaling.cost_longest
+            "; one takes {:.0} % of that, which only a worker's --devices can shorten",
+            100.0 * scaling.cost_longest / scaling.cost_in_sequence
         );
     }
     let own = match scaling.workers {

@@ -143,7 +143,9 @@ fn against_files(found: &Confirmation) -> String {
     let Some(rival) = &found.rival else {
         return "No other files were compared; some may do as well.".into();
     };
-    let which = if rival.is_usable() {
+    let which = if found.joint.is_some() {
+        "the same net on shrunk files"
+    } else if rival.is_usable() {
         "the best ordinary files that hold"
     } else {
         "the safest ordinary files found"
@@ -195,6 +197,7 @@ fn notes(found: &Confirmation) -> Vec<String> {
     let open = (!open.is_empty())
         .then(|| format!("Cheaper, but undecided: {open}. None can hold unless all safer ones do."));
     let covered = match found.seeds {
+        _ if found.joint.is_some() => "The bounds cover these nets, not the luck of another training".into(),
         1 => "With one seed, the bounds cover these nets, not the luck of another training; `--seeds 3` includes that".into(),
         seeds => format!("The bounds include the spread between {seeds} seeds"),
     };
@@ -257,6 +260,13 @@ pub(super) fn worst_class(winner: &Contender) -> String {
 }
 
 fn training(found: &Confirmation) -> String {
+    if let Some(joint) = &found.joint {
+        return format!(
+            "The finalists were trained equally, on {} images in all epochs together; the reference on {}.",
+            grouped(joint.images_seen),
+            grouped(joint.reference_images_seen)
+        );
+    }
     let epochs = |count: u32, images: u32| {
         format!(
             "{count} {} on {} images",

@@ -16,7 +16,7 @@ pub(super) fn lead(found: &Speedup) -> Summary {
     let unread =
         (!found.unread.is_empty()).then(|| format!("The bound does not cover {}.", found.unread.join(", ")));
     let disturbed = found.measured.iter().filter(|own| own.is_disturbed).map(|_| {
-        "Other work disturbed the times, and may have changed the choice. On a quiet machine, search again with another `--data-dir`.".into()
+        "Other work disturbed the times, and may have changed the choice. On a quiet machine, `imgcalc profile measure BUILD` measures them again.".into()
     });
     let left_out = found
         .left_out

@@ -122,7 +122,7 @@ fn what_changes(found: &Confirmation) -> String {
     part.map_or("the answers".into(), |part| format!("{part} on average"))
 }
 
-fn basis(found: &Confirmation) -> String {
+pub(super) fn basis(found: &Confirmation) -> String {
     let images = if found.unseen {
         "unseen images"
     } else {
@@ -133,6 +133,8 @@ fn basis(found: &Confirmation) -> String {
         .map_or(String::new(), |groups| format!(" in {groups} groups"));
     let net = if found.model.is_some() {
         "your model as it is"
+    } else if found.joint.is_some() {
+        "each net with its own training"
     } else {
         "equal training"
     };

@@ -10,6 +10,13 @@ pub(super) fn add(mut lead: Summary, answer: &Answer) -> Summary {
     let Some(recipes) = &answer.recipes else {
         return lead;
     };
+    if answer
+        .confirmation
+        .as_ref()
+        .is_some_and(|found| found.joint.is_some())
+    {
+        return lead;
+    }
     let used = described(&recipes.used);
     let format = recipes.format;
     let reasons = reasons(recipes);
@@ -56,6 +63,14 @@ pub fn described(recipe: &Recipe) -> String {
         (Some(net), None) => format!("the found net, {net}, with the spec's settings"),
         (None, Some(point)) => format!("the spec's net with {point}"),
         (None, None) => "the spec's own net and settings".into(),
+    }
+}
+
+/// The same after a joint search, which has settings of its own for a found net.
+pub fn described_joint(recipe: &Recipe) -> String {
+    match (&recipe.found_net, &recipe.found_hyper) {
+        (Some(net), None) => format!("the found net, {net}"),
+        _ => described(recipe),
     }
 }
 

@@ -31,7 +31,9 @@ pub fn list(facts: &NetSearchFacts, numbers: impl Iterator<Item = usize>) -> Tab
             number(candidate.time_us, |us| units::measured(us, candidate.doubtful)),
             units::count(candidate.parameters),
             units::count(candidate.flops),
-            candidate.words(),
+            candidate.format.map_or(candidate.words(), |format| {
+                format!("{} on {format}", candidate.words())
+            }),
             reason.map_or(String::new(), |reason| reason.to_string()),
         ]
     });

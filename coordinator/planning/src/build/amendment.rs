@@ -2,6 +2,7 @@
 
 use super::{Build, is_class};
 use crate::confirm::{Confirm, Goal};
+use crate::limit::{CutScope, Cutoff, Grant};
 use crate::search::{Budget, PARALLEL_MAX};
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
@@ -32,6 +33,10 @@ pub enum Amendment {
     /// search over hyper-parameters, or to the search over nets if that is the only one. If there are both, the
     /// hyper-parameter search depends on the best net, so more nets would force it to start again.
     Budget(Budget),
+    /// Raises the budget of the whole build, or gives it one.
+    Grant(Grant),
+    /// Ends work that this budget cannot pay for.
+    Cutoff(Cutoff),
     /// Raises the number of concurrent trials in the hyper-parameter search.
     Slots {
         slots: u16,
@@ -77,7 +82,7 @@ pub enum Amendment {
         why: String,
     },
     /// Measures the times that are still missing on another hardware class, together with those that they are compared with. What
-    /// the earlier times have decided stays.
+    /// the earlier times have decided stays. See also [`Amendment::retiming`].
     Hardware {
         class: String,
         /// Whether no earlier time counts any more, because the user has asked for this class.
@@ -92,6 +97,25 @@ impl Build {
         let is_of_pass = matches!(amendment, Amendment::Convert { .. } | Amendment::Withdraw { .. });
         match amendment {
             _ if self.table.is_some() && !is_of_pass => self.without_answer(),
+            Amendment::Grant(Grant { limit, .. }) => {
+                let now = self.limit().filter(|now| !now.has_unit_of(*limit))?;
+                Some(format!(
+                    "budget = {limit}: build {} has a budget of {now}; raise it in the same unit",
+                    self.id()
+                ))
+            }
+            Amendment::Cutoff(_) => self
+                .limit()
+                .is_none()
+                .then(|| format!("build {} has no budget", self.id())),
+            Amendment::Refine { .. } | Amendment::Budget(_) if self.joint.is_some() => Some(format!(
+                "build {0} divides its budget among its searches itself; raise that with `imgcalc extend {0} --budget …`",
+                self.id()
+            )),
+            Amendment::Refine { .. } | Amendment::Budget(_) if self.cutoff().is_some() => Some(format!(
+                "the budget of build {0} pays for no more searching; raise it with `imgcalc extend {0} --budget …`",
+                self.id()
+            )),
             Amendment::Refine { .. } | Amendment::Deploy { .. } | Amendment::Columns { .. }
                 if self.model.is_some() =>
             {
@@ -195,6 +219,8 @@ impl Build {
             }
             Amendment::Refine { .. }
             | Amendment::Budget(_)
+            | Amendment::Grant(_)
+            | Amendment::Cutoff(_)
             | Amendment::Slots { .. }
             | Amendment::Columns { .. }
             | Amendment::Convert { .. }
@@ -249,6 +275,10 @@ impl Build {
                     before += known.len();
                     known = Vec::from_iter(latest);
                 }
+                Amendment::Grant(grant) if grant.is_new_look => {
+                    before += known.len();
+                    known = Vec::from_iter(latest);
+                }
                 Amendment::Confirm(request) => {
                     latest = Some(request);
                     if !known.iter().any(|other| other.is_same_look(request)) {
@@ -276,6 +306,12 @@ impl Build {
             "balanced_accuracy",
             "needs labels whose names are the model's",
         )?;
+        if self.joint.is_some() {
+            let allowed = "a joint search is for time, chooses its own format, and trains its winner once";
+            ensure(request.goal == Goal::Time, "for", request.goal.name(), allowed)?;
+            ensure(request.formats.is_empty(), "formats", "[…]", allowed)?;
+            ensure(request.seeds == 1, "seeds", request.seeds, allowed)?;
+        }
         if self.faster().is_some() {
             let allowed = "a build with [faster] searches for time, and chooses its own format";
             ensure(request.goal == Goal::Time, "for", request.goal.name(), allowed)?;
@@ -297,6 +333,8 @@ impl Build {
     pub fn covers(&self, amendment: &Amendment) -> bool {
         match amendment {
             Amendment::Refine { .. } => self.amendments.iter().any(|earlier| earlier.covers(amendment)),
+            Amendment::Grant(grant) => self.limit().is_some_and(|now| now.amount >= grant.limit.amount),
+            Amendment::Cutoff(cutoff) => self.cutoff_of(cutoff.scope).is_some(),
             Amendment::Budget(more) => self
                 .search_budget()
                 .is_none_or(|budget| budget.raised(*more) == budget),
@@ -337,15 +375,25 @@ impl Amendment {
         match self {
             Amendment::Refine { .. } | Amendment::Budget(_) | Amendment::Slots { .. } => Af1066c7,
             Amendment::Confirm(request) => request.release(),
+            Amendment::Grant(_) | Amendment::Cutoff(_) => Release::V0_5,
             Amendment::Columns { format, .. } => E82cca72.max(Input::Format(*format).release()),
             Amendment::Deploy { format, train, .. } => E82cca72
                 .when(train.is_some())
                 .max(Input::Format(*format).release()),
+            Amendment::Hardware { class, .. } if super::classes::has_stamp(class) => Release::V0_5,
             Amendment::Hardware { .. } => Release::V0_4,
             Amendment::Convert { step, .. } if step.is_of_table() => Release::V0_4,
             Amendment::Repeat { .. } | Amendment::Convert { run: None, .. } => A55b8344,
             Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. } => V0_3,
         }
+    }
+
+    /// Whether it asks for work that the build's budget pays for: searching and confirming.
+    pub fn draws_on_budget(&self) -> bool {
+        matches!(
+            self,
+            Amendment::Refine { .. } | Amendment::Budget(_) | Amendment::Grant(_) | Amendment::Confirm(_)
+        )
     }
 
     /// Whether this refinement already includes another one.
@@ -378,6 +426,12 @@ impl std::fmt::Display for Amendment {
                 formats: Some(count),
             } => write!(f, "{count} of the formats of bucket {bucket}"),
             Amendment::Budget(budget) => write!(f, "a budget of {budget}"),
+            Amendment::Grant(grant) => write!(f, "a budget of {}", grant.limit),
+            Amendment::Cutoff(cutoff) => f.write_str(match cutoff.scope {
+                CutScope::Searches => "the end of the searches, to stay within the budget",
+                CutScope::Choices => "the test of the best candidates so far, to stay within the budget",
+                CutScope::Everything => "the end of the build, to stay within the budget",
+            }),
             Amendment::Slots { slots, .. } => write!(f, "{slots} trials at once"),
             Amendment::Deploy { format, .. } => write!(f, "the final training of {format}"),
             Amendment::Columns { format, .. } => write!(f, "the columns of {format} for all images"),
@@ -386,7 +440,7 @@ impl std::fmt::Display for Amendment {
             }
             Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a {}", step.pass()),
             Amendment::Withdraw { why, .. } => write!(f, "the withdrawal of a conversion, because {why}"),
-            Amendment::Hardware { class, .. } => write!(f, "times on {class}"),
+            Amendment::Hardware { class, .. } => write!(f, "times on {}", super::plain_class(class)),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }
     }

@@ -143,9 +143,9 @@ impl Confirm {
         self.terms.is_some_and(|terms| terms.protects_classes)
     }
 
-    /// See [`super::Reference::proves_repairs`].
+    /// Whether [`super::guard`] tests a model's candidates, and students are calibrated.
     pub fn proves_repairs(&self) -> bool {
-        self.terms.is_some_and(|terms| terms.proves_repairs)
+        self.release() >= imgcalc_shared::release::Release::V0_5
     }
 
     /// The recall of the classes that the user has named.

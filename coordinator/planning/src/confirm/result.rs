@@ -3,6 +3,7 @@
 
 use super::curve::EqualAccuracy;
 use super::gain::{SpeedupParts, WrongReference};
+use super::joint::JointFindings;
 use super::model::ModelFindings;
 use super::paired::Score;
 use super::recall::ClassCheck;
@@ -115,6 +116,8 @@ pub struct Confirmation {
     /// What the finalists were trained with, after a search over nets or hyper-parameters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipes: Option<Recipes>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joint: Option<JointFindings>,
     /// What ran the nets while they were timed. `None` for a model, and before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime: Option<NetRuntime>,
@@ -403,6 +406,11 @@ impl Confirmation {
             && self.wrong_reference.is_none()
     }
 
+    /// Whether it recommends the most accurate contender within a time, instead of the cheapest that holds.
+    pub fn is_within_time(&self) -> bool {
+        self.joint.as_ref().is_some_and(|joint| joint.time.is_some())
+    }
+
     /// The finalist or the reference with this name.
     pub fn contender(&self, name: Storage) -> Option<&Contender> {
         self.finalists
@@ -435,7 +443,8 @@ impl Confirmation {
             .iter()
             .filter_map(|one| Some((one, one.comparison.as_ref()?)));
         compared.filter(|(one, own)| {
-            own.decision == Decision::Undecided
+            !self.is_within_time()
+                && own.decision == Decision::Undecided
                 && own
                     .classes
                     .as_ref()

@@ -85,7 +85,6 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
             has_details: false,
             are_frames: false,
             protects_classes: false,
-            proves_repairs: false,
             groups_count_once: false,
             group_size: None,
             rules: None,

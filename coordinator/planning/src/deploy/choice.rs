@@ -49,7 +49,7 @@ pub fn best_within(answer: &Answer, query: Query) -> Option<&Candidate> {
 pub fn finalist_within(found: &Confirmation, query: Query) -> Option<Format> {
     found.recipes.as_ref()?;
     let fits = |one: &&Contender| {
-        one.is_usable()
+        (one.is_usable() || found.is_within_time())
             && one.name.format().is_some()
             && query.energy_uj.is_none()
             && query.time_us.is_none_or(|most| one.speed.time_us <= most)

@@ -13,6 +13,9 @@ pub struct EmbeddingSearch {
     pub settings: Embedding,
     /// Whether the recommended formats are also trained.
     pub verify: bool,
+    /// Whether the chain samples its buckets too, beside the embedding.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_chain: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -22,6 +25,9 @@ pub struct EmbeddingFacts {
     pub steps: Vec<Step>,
     /// Every format with its coordinates on the map.
     pub map: Vec<(Format, [f64; 2])>,
+    /// Every format with its cosine similarity to the densest one.
+    #[serde(default)]
+    pub to_densest: Vec<(Format, f64)>,
     /// Cost of the search in epochs on pixels.
     pub cost_epochs: f64,
     /// Fraction of images that were matched with their counterpart in another format at the end of the

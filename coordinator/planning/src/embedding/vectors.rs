@@ -14,6 +14,16 @@ pub(super) fn cosine(a: &[f64], b: &[f64]) -> f64 {
     }
 }
 
+/// Every format with its cosine to `target`; empty if that has no vector.
+pub(crate) fn cosines_to(target: Format, rows: &[FormatVector]) -> Vec<(Format, f64)> {
+    let Some(target) = rows.iter().find(|row| row.format == target).map(unit) else {
+        return Vec::new();
+    };
+    rows.iter()
+        .map(|row| (row.format, cosine(&unit(row), &target)))
+        .collect()
+}
+
 /// The vector scaled to length 1. A vector of length 0 stays unchanged.
 pub(super) fn unit(row: &FormatVector) -> Vec<f64> {
     let wide: Vec<f64> = row.vector.iter().map(|&number| f64::from(number)).collect();

@@ -70,6 +70,8 @@ pub struct Findings {
     pub nets: Option<NetSearchFacts>,
     /// The search over hyper-parameters, once it has started.
     pub hyper: Option<SearchFound>,
+    /// What a joint search still expects to spend, once it has timed its nets.
+    pub division: Option<Division>,
     /// How their results compare with the spec, once that is known.
     pub recipes: Option<Recipes>,
     /// Execution profiles of the found net, if it is used.
@@ -86,6 +88,13 @@ pub struct Findings {
     pub equal_nets: BTreeMap<(TaskId, Storage, u8), TaskId>,
     /// Descriptions of results that are missing, for example because a task failed.
     pub missing: Vec<String>,
+}
+
+/// The worker seconds that a joint search has assigned to work that has not ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Division {
+    pub search_seconds_ahead: f64,
+    pub confirm_seconds_ahead: f64,
 }
 
 /// A net that was trained in full on one format.
@@ -210,7 +219,7 @@ impl Findings {
         Answer {
             build: build.id(),
             dataset: build.dataset_name.clone(),
-            hardware: self.hardware.clone().unwrap_or(build.class().into()),
+            hardware: crate::build::plain_class(self.hardware.as_deref().unwrap_or(build.class())).into(),
             batch: build.batch,
             validation_images: build.images.validation,
             measure: build.scratch.measure,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NetSearchFacts {
-    /// The format on which nets are trained.
+    /// The format on which nets are trained; in a joint search, that of the best net.
     pub format: Format,
     pub algorithm: NetAlgorithm,
     /// Maximum inference time as given in the spec.
@@ -42,6 +42,9 @@ pub struct NetCandidate {
     /// Its point in the search space.
     pub point: Point,
     pub net: Net,
+    /// Its own format, in a joint search.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<Format>,
     /// Number of trainable parameters.
     pub parameters: u64,
     /// Operations in a forward pass on the format.
@@ -89,6 +92,15 @@ impl NetSearchFacts {
     /// The most accurate trained net, if it is better than guessing; on a tie the faster one.
     pub fn best(&self) -> Option<&NetCandidate> {
         self.candidates.get(self.best?)
+    }
+
+    /// What the nets are trained on, to follow "on".
+    pub fn input_words(&self) -> String {
+        if self.candidates.iter().any(|candidate| candidate.format.is_some()) {
+            "a format for each net".into()
+        } else {
+            self.format.to_string()
+        }
     }
 
     /// The state of a candidate of this search.
@@ -181,13 +193,22 @@ impl NetSearchFacts {
 impl NetCandidate {
     /// A short description, such as `resnet_like w16-d2-k3 w24-d1-k5`.
     pub fn words(&self) -> String {
-        let all = |stages: Vec<String>| format!("{} {}", self.net.name(), stages.join(" "));
-        match &self.net {
-            Net::ResnetLike { stages, .. } => all(stages.iter().map(|stage| stage.to_string()).collect()),
-            Net::MobileLike { stages, .. } => all(stages.iter().map(|stage| stage.to_string()).collect()),
-            other => other.name().to_string(),
-        }
+        net_words(&self.net)
     }
+}
+
+fn net_words(net: &Net) -> String {
+    let details: Vec<String> = match net {
+        Net::ResnetLike { stages, .. } => stages.iter().map(ToString::to_string).collect(),
+        Net::MobileLike { stages, .. } => stages.iter().map(ToString::to_string).collect(),
+        Net::SmallResnet { width, blocks } => vec![format!("of width {width} with blocks {blocks:?}")],
+        Net::Plain { width } => vec![format!("of width {width}")],
+        Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => {
+            vec![format!("on {}", net_words(&detector.backbone.net()))]
+        }
+        other => return other.name().into(),
+    };
+    format!("{} {}", net.name(), details.join(" "))
 }
 
 impl std::fmt::Display for NetStatus {
@@ -223,6 +244,7 @@ mod tests {
             of: 5,
         });
         NetCandidate {
+            format: None,
             point: Point(Default::default()),
             net: Net::ResnetLike {
                 stem: 8,

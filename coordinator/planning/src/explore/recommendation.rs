@@ -2,9 +2,10 @@
 
 use super::{Answer, Candidate, Query};
 use crate::confirm::result::Contender;
-use crate::embedding::best_within;
+use crate::embedding::{best_within, ranked_for_bytes};
 use crate::time_budget::{References, TimeBudget};
 use imgcalc_shared::task::{Files, Storage};
+use std::collections::BTreeMap;
 
 /// One budget and the format recommended for it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -45,13 +46,24 @@ impl Answer {
     }
 
     /// The formats that an embedding recommends and that have no accuracy, within the limits and best first.
+    /// With a limit on bytes, all formats compete; otherwise the steps of the walk do.
     pub fn unverified(&self, query: Query) -> Vec<&Candidate> {
-        let admitted = |format| {
-            let own = self.candidates.iter().find(|one| one.format == format);
-            own.filter(|one| one.accuracy.is_none() && query.admits(one))
+        let Some(embedding) = &self.embedding else {
+            return Vec::new();
         };
-        let steps = self.embedding.iter().flat_map(|walk| &walk.steps);
-        let mut steps = Vec::from_iter(steps.filter(|step| admitted(step.format).is_some()).cloned());
+        let by_format: BTreeMap<_, _> = self
+            .candidates
+            .iter()
+            .filter(|candidate| candidate.accuracy.is_none() && query.admits(candidate))
+            .map(|candidate| (candidate.format, candidate))
+            .collect();
+        let admitted = |format| by_format.get(&format).copied();
+        if query.bytes.is_some() {
+            let ranked = ranked_for_bytes(&embedding.to_densest);
+            return ranked.into_iter().filter_map(admitted).collect();
+        }
+        let mut steps = embedding.steps.clone();
+        steps.retain(|step| admitted(step.format).is_some());
         let mut ranked = Vec::new();
         while let Some(best) = best_within(&steps, f64::INFINITY).map(|step| step.format) {
             steps.retain(|step| step.format != best);
@@ -74,8 +86,7 @@ impl Answer {
         if eligible.is_empty() {
             eligible.extend(&self.candidates);
         }
-        let shares = |of: fn(&Candidate) -> f64| {
-            let mut values: Vec<f64> = eligible.iter().copied().map(of).collect();
+        let shares = |mut values: Vec<f64>| {
             values.sort_by(f64::total_cmp);
             let last = |share: usize| {
                 values
@@ -91,7 +102,7 @@ impl Answer {
         };
         let references = self.references();
         let times: Vec<(Option<TimeBudget>, f64)> = match times {
-            [] => shares(|candidate| candidate.time_us)
+            [] => shares(eligible.iter().map(|candidate| candidate.time_us).collect())
                 .into_iter()
                 .map(|us| (None, us))
                 .collect(),
@@ -101,7 +112,7 @@ impl Answer {
                 .collect(),
         };
         let spaces = match spaces {
-            [] => shares(|candidate| candidate.bytes),
+            [] => shares(self.candidates.iter().map(|candidate| candidate.bytes).collect()),
             spaces => spaces.to_vec(),
         };
         let recommend = |time: Option<TimeBudget>, query: Query| Recommendation {

@@ -159,7 +159,7 @@ impl SearchFound {
                 trial: id,
                 point: trial.point().clone(),
                 bracket: search.search.bracket(id),
-                status: status(trial, search.search.epochs.max),
+                status: status(trial, search.search.epochs.max, unfolded.is_over),
                 epochs: trial.reached(),
                 until: trial.until(),
                 accuracy: trial.reports().last().map(|report| report.score),
@@ -243,10 +243,11 @@ fn scored(story: &[Chapter]) -> Vec<Scored> {
         .collect()
 }
 
-fn status(trial: &Trial, epochs_max: u32) -> TrialStatus {
+fn status(trial: &Trial, epochs_max: u32, is_search_over: bool) -> TrialStatus {
     match trial.end() {
         Some(End::Stopped) => TrialStatus::Stopped,
         Some(End::Failed) => TrialStatus::Failed,
+        None if trial.is_running() && is_search_over => TrialStatus::Stopped,
         None if trial.is_running() => TrialStatus::Running,
         None if trial.until() >= epochs_max => TrialStatus::Done,
         None => TrialStatus::Paused,

@@ -1,6 +1,6 @@
 //! The state of one placement: machines, shares and claims, updated with every assignment.
 
-use super::{Busy, Last, Problem, Ready, Share, Worker};
+use super::{Busy, GpuDemand, Last, Problem, Ready, Share, Worker};
 use imgcalc_shared::format::Family;
 use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::TaskId;
@@ -13,6 +13,8 @@ pub(super) struct Board<'a> {
     machines: Vec<Machine>,
     /// Index of the machine of each worker.
     machine_of: Vec<usize>,
+    /// See [`Worker::devices`].
+    devices: Vec<(bool, u16)>,
     /// Workers that can still get a task.
     free: Vec<usize>,
     claims: Claims,
@@ -78,6 +80,7 @@ impl<'a> Board<'a> {
             shares: problem.builds.clone(),
             machines,
             machine_of,
+            devices: problem.workers.iter().map(Worker::devices).collect(),
             free: workers()
                 .filter(|(_, worker)| is_free(worker))
                 .map(|(at, _)| at)
@@ -137,18 +140,24 @@ impl<'a> Board<'a> {
     pub(super) fn assign(&mut self, index: usize) -> bool {
         let task = &self.problem.tasks[index];
         self.claims.count(task, |count| *count -= 1);
-        let comes_back = |parent| {
-            let worker = self.returning.get(&(task.build, parent));
-            worker.is_some_and(|worker| self.fits(index, *worker))
+        let spared = (task.gpus == GpuDemand::Spare)
+            .then(|| self.largest_free())
+            .flatten();
+        let returning = task
+            .parent
+            .and_then(|parent| self.returning.get(&(task.build, parent)));
+        let returning = returning.filter(|worker| self.fits(index, **worker));
+        let beats_waiting = |worker: usize| {
+            returning.is_none_or(|other| {
+                task.gpus == GpuDemand::Most && self.devices[worker] > self.devices[*other]
+            })
         };
-        let best = if task.parent.is_some_and(comes_back) {
-            None
-        } else {
-            let allowed = self.free.iter().filter(|worker| self.allows(index, **worker));
-            allowed
-                .copied()
-                .min_by_key(|worker| self.preference(task, *worker))
-        };
+        let allowed = self
+            .free
+            .iter()
+            .copied()
+            .filter(|&worker| beats_waiting(worker) && self.allows(index, worker));
+        let best = allowed.min_by_key(|worker| self.preference(task, *worker, spared));
         let Some(worker) = best else {
             self.claims.count(task, |count| *count += 1);
             return false;
@@ -165,8 +174,18 @@ impl<'a> Board<'a> {
         true
     }
 
+    /// The free worker that has several GPUs, and more than any other.
+    fn largest_free(&self) -> Option<usize> {
+        let largest = *self.free.iter().max_by_key(|worker| self.devices[**worker])?;
+        let equals = self
+            .free
+            .iter()
+            .filter(|worker| self.devices[**worker] == self.devices[largest]);
+        (equals.count() == 1 && self.devices[largest].1 > 1).then_some(largest)
+    }
+
     /// Sort key of a worker for a task: the smallest is best.
-    fn preference(&self, task: &Ready, worker: usize) -> impl Ord + use<> {
+    fn preference(&self, task: &Ready, worker: usize, spared: Option<usize>) -> impl Ord + use<> {
         let machine = self.machines[self.machine_of[worker]];
         let last = &self.problem.workers[worker].last;
         let held = last.map_or(Warmth::Cold, |last| Warmth::of(task, &last));
@@ -176,7 +195,19 @@ impl<'a> Board<'a> {
             task.exclusive && !machine.reserved,
             if task.exclusive { machine.workers } else { 0 },
         );
-        (silenced, Reverse(held), claimed, worker)
+        let (has_gpu, count) = self.devices[worker];
+        let unsuited = match task.gpus {
+            GpuDemand::One => (false, count),
+            GpuDemand::Most | GpuDemand::Spare => (!has_gpu, u16::MAX - count),
+        };
+        (
+            silenced,
+            spared == Some(worker),
+            unsuited,
+            Reverse(held),
+            claimed,
+            worker,
+        )
     }
 
     /// Whether a task may go to a worker at all, now or later.

@@ -2,7 +2,7 @@
 
 mod random;
 
-use super::{Busy, Last, Problem, Ready, Share, Worker, place};
+use super::{Busy, GpuDemand, Last, Problem, Ready, Share, Worker, place};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Family;
 use imgcalc_shared::task::TaskId;
@@ -34,6 +34,7 @@ fn training(build: usize, path: f64) -> Ready {
         base: "b".into(),
         parent: None,
         family: None,
+        gpus: GpuDemand::Most,
     }
 }
 
@@ -259,4 +260,43 @@ fn a_task_that_failed_on_a_machine_goes_to_another_if_there_is_one() {
     given.failed = BTreeSet::from([(0, 0)]);
     given.workers[1].closed = true;
     assert_eq!(place(&given), [(0, 0)]);
+}
+
+#[test]
+fn the_training_that_most_work_waits_for_gets_the_most_gpus() {
+    let with_gpus = |gpus: u16| Worker {
+        hardware: imgcalc_shared::profile::hardware_class_devices("gpu-dgx-t8".into(), gpus).into(),
+        ..worker(&gpus.to_string())
+    };
+    let pool = || vec![worker("cpu"), with_gpus(1), with_gpus(8), with_gpus(2)];
+    let trainings = [1.0, 9.0, 5.0].map(|path| training(0, path));
+    assert_eq!(placed(trainings.into(), pool()), [(1, 2), (2, 3), (0, 1)]);
+
+    // A baseline and columns are ready before the root is.
+    let early = |gpus| {
+        vec![Ready {
+            gpus,
+            ..training(0, 1.0)
+        }]
+    };
+    assert_eq!(placed(early(GpuDemand::Spare), pool()), [(0, 3)]);
+    assert_eq!(placed(early(GpuDemand::Spare), vec![with_gpus(8)]), [(0, 0)]);
+    assert_eq!(
+        placed(early(GpuDemand::One), vec![with_gpus(8), with_gpus(1)]),
+        [(0, 1)]
+    );
+
+    for waiting in [true, false] {
+        let has_parent = Worker {
+            last: Some(Last {
+                task: id(1),
+                build: 0,
+                family: None,
+            }),
+            waiting,
+            returning: !waiting,
+            ..with_gpus(1)
+        };
+        assert_eq!(placed(vec![child(1)], vec![has_parent, with_gpus(8)]), [(0, 1)]);
+    }
 }

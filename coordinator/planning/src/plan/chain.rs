@@ -3,7 +3,8 @@
 //! A round is chosen only when every training of the earlier rounds has finished, so the trainings of a build
 //! do not depend on the order in which workers finish. Strategies that are compared with the chain train the
 //! formats of each round too, but do not influence the choice. With the search by embedding there is a single
-//! round with the formats of the walk. A sensitivity analysis has a single round too, and a design has none.
+//! round with the formats of the walk; if the embedding runs beside the chain, that round follows the chain's own.
+//! A sensitivity analysis has a single round too, and a design has none.
 //!
 //! Refinements requested after submission are separate rounds at the end, in the order of the requests, so no
 //! earlier training depends on them. Only the build's own strategy trains them.
@@ -69,7 +70,8 @@ pub(super) fn plan(draft: &mut Draft) -> Chain {
         given: BTreeSet::new(),
         needs_control: build.always_has_control(),
     };
-    let mut chain = match (&build.design, &build.embedding, &build.sensitivity) {
+    let embedding_alone = build.embedding.as_ref().filter(|search| !search.with_chain);
+    let mut chain = match (&build.design, embedding_alone, &build.sensitivity) {
         (Some(design), ..) => {
             let complete = super::design::plan(rounds.draft, design);
             Chain {
@@ -88,6 +90,9 @@ pub(super) fn plan(draft: &mut Draft) -> Chain {
         rounds.add_control(&mut chain);
     } else {
         chain.expected += usize::from(rounds.needs_control && chain.expected > 1);
+    }
+    if let Some(search) = build.embedding.as_ref().filter(|search| search.with_chain) {
+        rounds.add_embedding(search, &buckets, &mut chain);
     }
     chain.sampled = chain.complete;
     rounds.refine(&buckets, &mut chain);
@@ -274,6 +279,29 @@ impl Rounds<'_, '_> {
         }
     }
 
+    /// Plans the embedding beside the rounds so far. Once both have ended, a last round trains the formats of the walk that are new.
+    fn add_embedding(&mut self, search: &EmbeddingSearch, buckets: &Buckets, chain: &mut Chain) {
+        let unplanned = match embedding::plan(self.draft, search) {
+            Walked::Waits => {
+                chain.complete = false;
+                if search.verify { buckets.len() } else { 0 }
+            }
+            Walked::To(mut formats) if search.verify => {
+                formats.retain(|format| !self.given.contains(format));
+                if chain.complete {
+                    chain.expected += formats.len();
+                    chain.complete = self.round_of(self.draft.findings.next_round(), &formats, buckets);
+                    self.add_control(chain);
+                    return;
+                }
+                formats.len()
+            }
+            Walked::To(_) | Walked::Failed => 0,
+        };
+        chain.expected += unplanned;
+        chain.rounds_left += unplanned.div_ceil(self.per_bucket());
+    }
+
     /// Plans a single round with the formats of a sensitivity analysis. Formats that occur more than once are trained
     /// repeatedly, each time with the next seed.
     fn of_design(&mut self, formats: &[Format], buckets: &Buckets) -> Chain {
@@ -339,6 +367,8 @@ impl Rounds<'_, '_> {
                     continue;
                 }
                 Amendment::Budget(_)
+                | Amendment::Grant(_)
+                | Amendment::Cutoff(_)
                 | Amendment::Slots { .. }
                 | Amendment::Deploy { .. }
                 | Amendment::Repeat { .. }

@@ -4,25 +4,31 @@
 //! formats also waits for the rounds of the chain that came before the request. Finalists are timed last, because that needs
 //! a machine to itself.
 
+mod cut;
 mod fields;
+mod joint;
 mod judge;
 mod ladders;
 mod model;
+mod released;
 mod sides;
 mod times;
 
 use super::draft::Draft;
+use super::joint::FinalTest;
 use super::{Stage, Work, design, recipe, training};
 use crate::confirm::field::nearly_lossless;
 use crate::confirm::paired::Score;
 use crate::confirm::result::{Avif, beats_guessing};
-use crate::confirm::search::{Searched, Tried, search};
+use crate::confirm::search::{Searched, Tried};
 use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
+pub(super) use cut::tests_model;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     Answers, Codec, ColumnsTask, Encoding, EvaluateTask, Evaluated, Input, Outcome, Storage, Task, TaskId,
 };
+use imgcalc_shared::training::Net;
 use sides::{Side, Sides};
 
 /// Maximum number of validation images for the curve of a short training on files. Its net is scored on all of them afterwards.
@@ -69,9 +75,15 @@ struct Confirming<'d, 'a> {
     avif: Avif,
 }
 
-/// Plans the confirmation, if the build has one. `can_start` says whether the profile and the recipe are known.
-pub(super) fn plan(draft: &mut Draft, can_start: bool) -> ConfirmProgress {
+/// Plans the confirmation, if the build has one. `can_start` says whether the profile and the recipe are known, and `test` is
+/// what a joint search wants compared.
+pub(super) fn plan<'a>(
+    draft: &mut Draft<'a>,
+    can_start: bool,
+    test: Option<&'a FinalTest>,
+) -> ConfirmProgress {
     let Some(request) = draft.build.confirmation() else {
+        draft.restate_missing();
         return ConfirmProgress {
             is_over: true,
             ..ConfirmProgress::default()
@@ -79,7 +91,7 @@ pub(super) fn plan(draft: &mut Draft, can_start: bool) -> ConfirmProgress {
     };
     let mut confirming = Confirming {
         draft,
-        request,
+        request: test.map_or(request, |test| &test.request),
         unknown: request.trainings_max(),
         ahead: Default::default(),
         avif: Avif::NotCompared,
@@ -87,17 +99,23 @@ pub(super) fn plan(draft: &mut Draft, can_start: bool) -> ConfirmProgress {
     confirming.ahead = Sides::from_fn(|side| confirming.expected(side, None));
     let found = if let Some(setup) = &confirming.draft.build.model {
         model::plan(&mut confirming, setup)
+    } else if confirming.draft.build.joint.is_some() {
+        confirming.unknown = 0;
+        confirming.ahead = Sides::default();
+        test.map_or(Err(Pending::Waits), |test| confirming.test_joint(test))
     } else if can_start {
         confirming.run()
     } else {
         Err(Pending::Waits)
     };
+    confirming.expect_only_tests();
     let (is_over, unknown) = (!matches!(found, Err(Pending::Waits)), confirming.unknown);
     let mut ahead = Work::default();
     confirming
         .ahead
         .iter()
         .for_each(|&side| ahead.add(f64::from(!is_over), side));
+    draft.restate_missing();
     match found {
         Err(Pending::Missing(what)) => draft
             .findings
@@ -138,13 +156,15 @@ impl<'a> Confirming<'_, 'a> {
         self.unknown = 0;
         let formats = self.formats();
         let formats = self.with_searched_format(formats);
-        let mut files = self.rivals();
+        let formats = self.paid_formats(formats);
+        let mut files = self.paid_rivals();
         self.ahead.formats = self.expected(Side::Formats, formats.as_ref().ok());
         self.ahead.files = self.expected(Side::Files, files.as_ref().ok());
         // With another recipe than the reference's, nearly lossless files are no safe first test, and their failure would end all tests.
         if self.request.release() >= Release::A55b8344
             && self.request.trainings > 0
             && !self.has_two_recipes()
+            && self.can_pay_for(nearly_lossless(self.draft.build.channels))
         {
             let first = nearly_lossless(self.draft.build.channels);
             // Planned now, because it does not wait for the search.
@@ -183,6 +203,17 @@ impl<'a> Confirming<'_, 'a> {
             |(storage, trainings)| (storage.input(), trainings),
         );
         let again = request.compared_seeds().filter(|seed| *seed > 0).count();
+        if self.draft.cuts.end_choices() {
+            // The root of a chain is already trained like a finalist.
+            let trainings = again + usize::from(build.embedding.is_some());
+            let finalists = f64::from(side == Side::Formats);
+            work.add(finalists * trainings as f64, Work::of_training(build, input));
+            work.add(
+                finalists * again.max(1) as f64,
+                Work::of_running(build, input, request.images.total()),
+            );
+            return work;
+        }
         work.add(
             trainings + (again * FINALISTS_MAX) as f64,
             Work::of_training(build, input),
@@ -226,10 +257,7 @@ impl<'a> Confirming<'_, 'a> {
         if self.request.release() >= Release::A55b8344 {
             return self.bisect_formats();
         }
-        let field = self.field_of_formats()?;
-        Ok(search(&field, self.request.trainings, &[], |name| {
-            self.tried(name)
-        }))
+        self.released_formats()
     }
 
     /// Makes the format that the recipe was found on a finalist, unless the user has named them. It follows those that seem at least
@@ -271,13 +299,7 @@ impl<'a> Confirming<'_, 'a> {
         if let Some(terms) = self.request.terms {
             return self.bisect_files(terms);
         }
-        let (build, field) = (self.draft.build, self.field_of_files()?);
-        let is_trained = |files: &_| build.baseline_input(*files) == files.input();
-        let free = build.baselines.iter().copied().filter(is_trained);
-        let free = Vec::from_iter(free.map(Storage::Files));
-        Ok(search(&field, self.request.trainings, &free, |name| {
-            self.tried(name)
-        }))
+        self.released_rivals()
     }
 
     /// The trainings of a search, and the nets of its finalists.
@@ -303,12 +325,17 @@ impl<'a> Confirming<'_, 'a> {
     fn tried(&mut self, name: Storage) -> Option<Tried> {
         let (request, reference) = (self.request, Storage::Files(self.draft.build.reference()));
         let (measure, images) = (request.measure, request.search_images);
-        let [own, reference] =
-            [name, reference].map(|storage| match self.evaluate(storage, 0, images, false) {
+        let [own, reference] = [name, reference].map(|storage| {
+            match self.optional_if(storage != reference, |step| {
+                step.evaluate(storage, 0, images, false)
+            }) {
                 Ok((_, evaluated)) => Some(Some([&evaluated.answers])),
                 Err(Pending::Missing(_)) => Some(None),
                 Err(Pending::Waits) => None,
-            });
+            }
+        });
+        let is_cut = self.draft.cuts.end_choices() && matches!(own, Some(None));
+        let reference = if is_cut { Some(None) } else { reference };
         let (own, reference) = (own?, reference?);
         let accuracy = |answers: [&Answers; 1]| Score::of(&answers, measure).accuracy;
         let qualifies = own.zip(reference).is_some_and(|(own, reference)| {
@@ -391,7 +418,25 @@ impl<'a> Confirming<'_, 'a> {
         images: Subset,
         names: bool,
     ) -> Result<(TaskId, &'a Evaluated), Pending> {
-        let (build, weights) = (self.draft.build, self.train(storage, seed)?);
+        let weights = self.train(storage, seed)?;
+        let net = if self.keeps_recipe_of_spec(storage) {
+            self.draft.build.net.clone()
+        } else {
+            self.draft.net()
+        };
+        Ok((weights, self.run_net(storage, net, weights, images, names)?))
+    }
+
+    /// Runs the net of a planned training on these images.
+    fn run_net(
+        &mut self,
+        storage: Storage,
+        net: Net,
+        weights: TaskId,
+        images: Subset,
+        names: bool,
+    ) -> Result<&'a Evaluated, Pending> {
+        let build = self.draft.build;
         let columns = storage.format().map(|format| {
             let task = ColumnsTask {
                 dataset: build.dataset,
@@ -408,18 +453,14 @@ impl<'a> Confirming<'_, 'a> {
             dataset: build.dataset,
             images,
             input: storage.input(),
-            net: if self.keeps_recipe_of_spec(storage) {
-                build.net.clone()
-            } else {
-                self.draft.net()
-            },
+            net,
             weights,
             threads: build.threads,
             names,
             groups: self.request.groups.clone().filter(|_| names),
         });
         match self.outcome(columns.map(|columns| columns.id), task)? {
-            Outcome::Evaluate(evaluated) => Ok((weights, evaluated)),
+            Outcome::Evaluate(evaluated) => Ok(evaluated),
             _ => Err(Pending::Waits),
         }
     }

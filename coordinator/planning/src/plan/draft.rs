@@ -1,5 +1,6 @@
 //! A plan under construction: its tasks, without duplicates and with their dependencies, and the findings.
 
+use super::cutoff::{Cuts, EndedBy};
 use super::{Planned, Readiness, Results, Stage};
 use crate::build::Build;
 use crate::explore::Findings;
@@ -18,6 +19,7 @@ pub(super) struct Draft<'a> {
     pub(super) findings: Findings,
     /// Why the results so far make the rest pointless.
     pub(super) refused: Option<String>,
+    pub(super) cuts: Cuts,
     planned: Vec<Planned>,
     index: BTreeMap<TaskId, usize>,
     columns: BTreeMap<Family, TaskId>,
@@ -33,6 +35,8 @@ pub(super) struct WantedTask<'a> {
     pub(super) id: TaskId,
     /// Whether this call added the task to the plan.
     pub(super) is_new: bool,
+    /// Whether the budget has left it out of the plan. It then counts as abandoned.
+    pub(super) is_cut: bool,
     pub(super) status: Readiness,
     pub(super) outcome: Option<&'a Outcome>,
 }
@@ -58,6 +62,7 @@ impl<'a> Draft<'a> {
                 compared: compared.collect(),
                 ..Findings::default()
             },
+            cuts: Cuts::of(build),
             planned: Vec::new(),
             index: BTreeMap::new(),
             columns: BTreeMap::new(),
@@ -84,6 +89,15 @@ impl<'a> Draft<'a> {
     /// Like [`Draft::want`], for a task that reads the columns made by the task `columns`.
     pub(super) fn want_after(&mut self, columns: Option<TaskId>, task: Task, stage: Stage) -> WantedTask<'a> {
         let id = self.results.id_of(&task, &self.build.versions);
+        if self.cuts.leave_out(id, &task, stage, self.results) {
+            return WantedTask {
+                id,
+                is_new: false,
+                is_cut: true,
+                status: Readiness::Quarantined,
+                outcome: None,
+            };
+        }
         if let Some(&at) = self.index.get(&id) {
             self.planned[at].decides |= stage.decides();
             return self.wanted(id, self.planned[at].status, false);
@@ -94,8 +108,14 @@ impl<'a> Draft<'a> {
         self.wanted(id, status, true)
     }
 
-    /// Adds a task to the plan, unless it is already there.
+    /// Adds a task to the plan, unless it is already there or the budget leaves it out.
     pub(super) fn add(&mut self, planned: Planned) {
+        if self
+            .cuts
+            .leave_out(planned.id, &planned.task, planned.stage, self.results)
+        {
+            return;
+        }
         match self.index.entry(planned.id) {
             Entry::Occupied(at) => self.planned[*at.get()].decides |= planned.decides,
             Entry::Vacant(at) => {
@@ -103,6 +123,36 @@ impl<'a> Draft<'a> {
                 self.planned.push(planned);
             }
         }
+    }
+
+    /// The results that searches may use: none from after their cutoff.
+    pub(super) fn search_results(&self) -> EndedBy<'a> {
+        self.cuts.search_results(self.results)
+    }
+
+    /// Plans a step of a confirmation that the budget may leave out.
+    pub(super) fn optionally<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> T {
+        let before = std::mem::replace(&mut self.cuts.is_optional, true);
+        let result = step(self);
+        self.cuts.is_optional = before;
+        result
+    }
+
+    /// Stages report the tasks that the budget has left out as missing. Only those that have failed are.
+    pub(super) fn restate_missing(&mut self) {
+        if !self.cuts.stages.is_empty() {
+            let failed = self
+                .planned
+                .iter()
+                .filter(|planned| planned.status == Readiness::Quarantined);
+            self.findings.missing = failed
+                .map(|planned| format!("the task “{}”", planned.task))
+                .collect();
+        }
+    }
+
+    pub(super) fn tasks(&self) -> &[Planned] {
+        &self.planned
     }
 
     /// The hardware class on which some tasks that belong together are timed: that on which all of them have ended first, or else
@@ -174,14 +224,14 @@ impl<'a> Draft<'a> {
 
     /// The task that makes the columns that a training on this format reads.
     pub(super) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
-        // A design trains on few of its formats.
+        // A design and a joint search train on few of their formats.
         let has_strong_rivals = self
             .build
             .design
             .as_ref()
             .is_some_and(|design| design.has_strong_rivals);
         let is_in_space = || self.findings.access.contains_key(&format) || self.feasible.contains(&format);
-        if !format.has_table() && !has_strong_rivals && is_in_space() {
+        if !format.has_table() && !has_strong_rivals && self.build.joint.is_none() && is_in_space() {
             return self.columns(format.family());
         }
         let task = ColumnsTask {
@@ -221,6 +271,9 @@ impl<'a> Draft<'a> {
     /// they were planned.
     pub(super) fn finish(self) -> (Vec<Planned>, Findings) {
         let mut planned = self.planned;
+        if !self.cuts.stages.is_empty() {
+            super::cutoff::drop_unread_columns(&mut planned);
+        }
         planned.sort_by_key(|planned| planned.stage);
         (planned, self.findings)
     }
@@ -229,6 +282,7 @@ impl<'a> Draft<'a> {
         WantedTask {
             id,
             is_new,
+            is_cut: false,
             status,
             outcome: self.results.outcome(&id),
         }

@@ -4,7 +4,7 @@
 use super::Stage;
 use super::draft::Draft;
 use crate::build::Build;
-use crate::embedding::{EmbeddingFacts, EmbeddingSearch, FormatCost, coordinates, trace};
+use crate::embedding::{EmbeddingFacts, EmbeddingSearch, FormatCost, coordinates, cosines_to, trace};
 use crate::explore::Findings;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::release::Release;
@@ -92,6 +92,7 @@ fn facts(
     EmbeddingFacts {
         steps: steps.unwrap_or_default(),
         map: map.map(|(row, place)| (row.format, place)).collect(),
+        to_densest: densest.map_or(Vec::new(), |&densest| cosines_to(densest, &embedded.rows)),
         cost_epochs: search
             .settings
             .cost_epochs(formats, build.size, build.images.train),

@@ -4,11 +4,12 @@
 use super::chain::Chain;
 use super::draft::Draft;
 use super::trial_format::{TrialFormat, trial_format};
-use super::{Ended, Stage, nothing_learned, profile};
+use super::{Ended, Results, Stage, nothing_learned, profile};
 use crate::build::Build;
 use crate::explore::{Findings, NetCandidate, NetSearchFacts, NetStatus};
 use crate::performance::is_better_than_guessing;
-use crate::search::{CandidateFacts, Chosen, NetSearch, Spent};
+use crate::search::{CandidateFacts, Chosen, NetSearch, Point, Spent};
+use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
 use imgcalc_shared::profile::InferenceTime;
@@ -23,6 +24,9 @@ struct Candidates<'d, 'a> {
     time_us: Option<f64>,
     spent: Spent,
     format: Format,
+    /// The images and the settings of every training.
+    images: Subset,
+    settings: Hyper,
     candidates: Vec<NetCandidate>,
     supernets: Vec<TaskId>,
 }
@@ -46,7 +50,13 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
         TrialFormat::Known(format) => format,
     };
     let mut candidates = Candidates {
-        candidates: candidates(build, &search, format),
+        candidates: search
+            .draw_candidates()
+            .into_iter()
+            .filter_map(|point| candidate(build, &search, point, format))
+            .collect(),
+        images: build.images,
+        settings: build.hyper(false, draft.findings.batch),
         draft,
         search,
         time_us,
@@ -54,7 +64,7 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
         supernets: Vec::new(),
         format,
     };
-    let complete = candidates.plan();
+    let complete = candidates.measure() && candidates.plan();
     let facts = candidates.facts(complete);
     if complete && facts.best.is_none() && facts.fit > 0 {
         let ranked = facts.ranked();
@@ -69,12 +79,43 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
     complete
 }
 
+/// Plans the search among candidates that have their own formats and times, and are trained like `template`. At least one must be
+/// within `time_us`. Returns whether the search is complete.
+pub(super) fn among(
+    draft: &mut Draft,
+    search: NetSearch,
+    timed: Vec<NetCandidate>,
+    time_us: f64,
+    template: TrainTask,
+) -> bool {
+    let Input::Format(format) = template.input else {
+        return true;
+    };
+    let mut candidates = Candidates {
+        draft,
+        search,
+        time_us: Some(time_us),
+        spent: Spent::default(),
+        format,
+        images: template.images,
+        settings: template.hyper,
+        candidates: timed,
+        supernets: Vec::new(),
+    };
+    let complete = candidates.plan();
+    draft.findings.nets = Some(candidates.facts(complete));
+    complete
+}
+
 /// Number of tasks that may still be added. Until the times of all nets are known, this is the maximum.
 pub(super) fn unknown(build: &Build, findings: &Findings) -> usize {
     let Some(search) = build.net_search() else {
         return 0;
     };
     let Some(facts) = &findings.nets else {
+        if build.joint.is_some() {
+            return 0;
+        }
         let candidates = search.candidates as usize;
         return candidates + scorings(&search, candidates) + search.trainings() as usize;
     };
@@ -96,43 +137,39 @@ fn scorings(search: &NetSearch, candidates: usize) -> usize {
     }
 }
 
-fn candidates(build: &Build, search: &NetSearch, format: Format) -> Vec<NetCandidate> {
+/// `None` if the net cannot read the planes of the format.
+pub(super) fn candidate(
+    build: &Build,
+    search: &NetSearch,
+    point: Point,
+    format: Format,
+) -> Option<NetCandidate> {
     let classes = u16::try_from(build.classes).unwrap_or(u16::MAX);
-    let candidate = |point| {
-        let net = search.space.net(&point)?;
-        // Skip nets that cannot read the planes of the format.
-        let counted = facts(&net, build.shape(format), classes).ok()?;
-        Some(NetCandidate {
-            point,
-            net,
-            parameters: counted.parameters,
-            flops: counted.flops,
-            time_us: None,
-            doubtful: false,
-            proxies: None,
-            supernet: None,
-            reason: None,
-            task: None,
-            accuracy: None,
-            test_accuracy: None,
-            curve: Vec::new(),
-            weights: None,
-            failed: false,
-        })
-    };
-    search
-        .draw_candidates()
-        .into_iter()
-        .filter_map(candidate)
-        .collect()
+    let net = search.space.net_like(&point, &build.net)?;
+    let counted = facts(&net, build.shape(format), classes).ok()?;
+    Some(NetCandidate {
+        point,
+        net,
+        format: None,
+        parameters: counted.parameters,
+        flops: counted.flops,
+        time_us: None,
+        doubtful: false,
+        proxies: None,
+        supernet: None,
+        reason: None,
+        task: None,
+        accuracy: None,
+        test_accuracy: None,
+        curve: Vec::new(),
+        weights: None,
+        failed: false,
+    })
 }
 
 impl Candidates<'_, '_> {
-    /// Plans step by step as far as the results allow. Returns whether the search is complete.
+    /// Plans the steps after the measurements as far as the results allow. Returns whether the search is complete.
     fn plan(&mut self) -> bool {
-        if !self.measure() {
-            return false;
-        }
         let budget = self.time_us.unwrap_or(f64::INFINITY);
         let is_fast = |at: &usize| self.candidates[*at].time_us.is_some_and(|time| time <= budget);
         let fit: Vec<usize> = (0..self.candidates.len()).filter(is_fast).collect();
@@ -177,7 +214,8 @@ impl Candidates<'_, '_> {
                 self.candidates[at].time_us = Some(time.total_us());
                 self.candidates[at].doubtful = InferenceTime::is_doubtful(&access.batch, &profile.batch);
             }
-            self.candidates[at].failed = wanted.has_ended() && self.candidates[at].time_us.is_none();
+            self.candidates[at].failed =
+                wanted.has_ended() && !wanted.is_cut && self.candidates[at].time_us.is_none();
             ended &= wanted.has_ended();
         }
         ended
@@ -191,7 +229,7 @@ impl Candidates<'_, '_> {
             let task = Task::Proxies(ProxiesTask {
                 dataset: self.draft.build.dataset,
                 images: self.draft.build.images,
-                input: Input::Format(self.format),
+                input: self.input(at),
                 representation: hyper.representation,
                 net: self.candidates[at].net.clone(),
                 batch: hyper.batch_size.min(self.draft.build.images.train),
@@ -291,11 +329,15 @@ impl Candidates<'_, '_> {
         allowed.min(chosen)
     }
 
+    fn input(&self, at: usize) -> Input {
+        Input::Format(self.candidates[at].format.unwrap_or(self.format))
+    }
+
     fn training(&self, at: usize) -> Task {
         Task::Train(TrainTask {
             dataset: self.draft.build.dataset,
-            images: self.draft.build.images,
-            input: Input::Format(self.format),
+            images: self.images,
+            input: self.input(at),
             net: self.candidates[at].net.clone(),
             hyper: self.hyper(self.search.epochs),
             // The weights that a build may start from belong to its own net, not to the candidates.
@@ -311,6 +353,10 @@ impl Candidates<'_, '_> {
         let task = self.training(at);
         let wanted = self.draft.want(task, Stage::Nets);
         let candidate = &mut self.candidates[at];
+        if wanted.is_cut {
+            candidate.reason = None;
+            return;
+        }
         candidate.task = Some(wanted.id);
         if let Some(Outcome::Train(trained)) = wanted.outcome {
             candidate.accuracy = Some(trained.accuracy);
@@ -324,8 +370,8 @@ impl Candidates<'_, '_> {
     fn hyper(&self, epochs: u32) -> Hyper {
         Hyper {
             epochs,
-            warmup_epochs: self.draft.build.scratch.warmup_epochs.min(epochs / 2),
-            ..self.draft.build.hyper(false, self.draft.findings.batch)
+            warmup_epochs: self.settings.warmup_epochs.min(epochs / 2),
+            ..self.settings.clone()
         }
     }
 
@@ -334,7 +380,8 @@ impl Candidates<'_, '_> {
     fn seen(&self, fit: &[usize]) -> Vec<CandidateFacts> {
         let seen = |&at: &usize| {
             let candidate = &self.candidates[at];
-            let Draft { results, build, .. } = &*self.draft;
+            let build = self.draft.build;
+            let results = self.draft.search_results();
             let ended = results.ended(&results.id_of(&self.training(at), &build.versions));
             CandidateFacts {
                 point: candidate.point.clone(),
@@ -380,7 +427,9 @@ impl Candidates<'_, '_> {
         };
         let best = best.map(|(at, ..)| at).filter(learned);
         NetSearchFacts {
-            format: self.format,
+            format: best
+                .and_then(|at| self.candidates[at].format)
+                .unwrap_or(self.format),
             algorithm: self.search.algorithm,
             time: self.search.time,
             time_us: self.time_us,

@@ -32,22 +32,11 @@ pub(super) fn plan(draft: &mut Draft) {
 /// The class for later tasks whose times are compared with the profile's. If the build has moved before they have ended, the profile
 /// is measured there too, and replaces the earlier one from this point of the plan on. `None` until then.
 pub(super) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<Task>) -> Option<&'a str> {
-    let (build, feasible) = (draft.build, draft.feasible);
-    let tables = draft.findings.design.as_ref().map(|design| design.tables.clone());
-    let again = |class: &str| {
-        let of_tables = tables
-            .iter()
-            .filter(|all| !all.is_empty())
-            .map(|all| access(build, all.clone(), class));
-        // The batch size of the trainings stays.
-        let all = tasks(build, feasible, class)
-            .into_iter()
-            .filter(|task| !matches!(task, Task::ProfileTraining(_)));
-        all.chain(of_tables).collect::<Vec<_>>()
-    };
-    let class = draft.class_for(build.class(), |class| [again(class), later(class)].concat());
+    let class = draft.class_for(draft.build.class(), |class| {
+        [inference_tasks(draft, class), later(class)].concat()
+    });
     if draft.findings.hardware.as_deref() != Some(class) {
-        let tasks = again(class);
+        let tasks = inference_tasks(draft, class);
         let open = tasks
             .iter()
             .filter(|&task| !draft.want(task.clone(), Stage::Profile).has_ended());
@@ -62,6 +51,18 @@ pub(super) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<
         tasks.into_iter().for_each(|task| want(draft, task));
     }
     Some(class)
+}
+
+/// The tasks that repeat the profile on a class, with the learned tables. The batch size of the trainings stays.
+pub(super) fn inference_tasks(draft: &Draft, class: &str) -> Vec<Task> {
+    let mut all = tasks(draft.build, draft.feasible, class);
+    all.retain(|task| !matches!(task, Task::ProfileTraining(_)));
+    if let Some(design) = &draft.findings.design
+        && !design.tables.is_empty()
+    {
+        all.push(access(draft.build, design.tables.clone(), class));
+    }
+    all
 }
 
 pub(super) fn access(build: &Build, formats: Vec<Format>, class: &str) -> Task {
@@ -202,7 +203,7 @@ pub(super) fn refuse(build: &Build, feasible: &[Format], findings: &Findings) ->
     None
 }
 
-fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
+pub(super) fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
     match (outcome, task) {
         (Outcome::ProfileAccess { rows }, _) => {
             findings

@@ -1,12 +1,15 @@
 //! Runs a build on made-up results, to estimate its work before it starts.
 
-use super::{Ended, Plan, Planned, Readiness, Results, Stage, plan};
+use super::prices::{area_of, decoding};
+use super::{Ended, Plan, Planned, Prices, Readiness, Results, Stage, plan};
 use crate::bucket::Choice;
-use crate::build::Build;
+use crate::build::{Build, BuildId};
+use crate::search::MachineTime;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Guess, Input, Outcome, Start, Task, TaskId};
+use imgcalc_shared::profile::{InferenceTime, Timing};
+use imgcalc_shared::task::{FinalistTimes, Guess, Input, Outcome, Start, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Assumed number of trials in a search whose budget is in hours, since the real number is not known in
@@ -43,7 +46,17 @@ pub enum Unrehearsed {
 /// The final plan of a build, assuming that inference time is proportional to the size of the net's input and that
 /// accuracy rises with that size. Calls `stop` between its steps, and gives up if that returns true.
 pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unrehearsed> {
+    rehearse_at(build, &Prices::default(), stop)
+}
+
+/// Like [`rehearse`]. A joint search divides its budget by these prices.
+pub fn rehearse_at(
+    build: &Build,
+    prices: &Prices,
+    stop: &dyn Fn() -> bool,
+) -> Result<Rehearsal, Unrehearsed> {
     let (build, mut results, is_simplified) = prepare(build)?;
+    let id = build.id();
     loop {
         if stop() {
             return Err(Unrehearsed::Stopped);
@@ -62,8 +75,14 @@ pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unr
         // A search continues from where it is, which costs far less than planning it again after every leg.
         while !due.is_empty() && !stop() {
             for planned in due {
-                if !results.contains_key(&planned.id) {
-                    end(&mut results, planned.id, guess(&build, &planned.task));
+                if results.contains_key(&planned.id) {
+                    continue;
+                }
+                if build.joint.is_some() {
+                    let (outcome, seconds) = prices.run(&build, &planned.task);
+                    end(&mut results, planned.id, outcome, Some(took(&id, 0.0, seconds)));
+                } else {
+                    end(&mut results, planned.id, guess(&build, &planned.task), None);
                 }
             }
             due = plan
@@ -76,44 +95,68 @@ pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unr
 
 /// The build as it is rehearsed, the results that it starts with, and [`Rehearsal::is_simplified`].
 pub(super) fn prepare(build: &Build) -> Result<(Build, BTreeMap<TaskId, Ended>, bool), Unrehearsed> {
-    // Budgets are in measured units, so they must not be compared with guessed times.
-    let mut build = Build {
-        times: Vec::new(),
-        spaces: Vec::new(),
-        ..build.clone()
-    };
+    let mut build = without_limits(build);
     if let Some(search) = &mut build.search_nets {
         search.time = None;
     }
     if let Some(search) = &mut build.search_hyper {
-        search.time = None;
         let budget = &mut search.search.budget;
         if budget.is_in_hours() {
             budget.trainings = Some(TRIALS_GUESSED);
         }
     }
     let is_simplified = simplify(&mut build)?;
-    let mut results: BTreeMap<TaskId, Ended> = BTreeMap::new();
-    if let Start::Weights(task) = build.start {
-        // Submission checks whether the ledger has this training.
-        let training = super::training(&build, Input::Pixels, None, None);
-        end(&mut results, task, guess(&build, &training));
-    }
+    let results = first_results(&build);
     Ok((build, results, is_simplified))
 }
 
-pub(super) fn end(results: &mut BTreeMap<TaskId, Ended>, task: TaskId, outcome: Outcome) {
+/// The build without the limits of time and bytes for which a made-up profile could refuse it.
+pub(super) fn without_limits(build: &Build) -> Build {
+    let mut build = Build {
+        times: Vec::new(),
+        spaces: Vec::new(),
+        ..build.clone()
+    };
+    if let Some(search) = &mut build.search_hyper {
+        search.time = None;
+    }
+    build
+}
+
+/// The training whose weights a build starts from, if any. Submission checks whether the ledger has it.
+pub(super) fn first_results(build: &Build) -> BTreeMap<TaskId, Ended> {
+    let mut results = BTreeMap::new();
+    if let Start::Weights(task) = build.start {
+        let training = super::training(build, Input::Pixels, None, None);
+        end(&mut results, task, guess(build, &training), None);
+    }
+    results
+}
+
+pub(super) fn end(
+    results: &mut BTreeMap<TaskId, Ended>,
+    task: TaskId,
+    outcome: Outcome,
+    took: Option<(BuildId, MachineTime)>,
+) {
     let ended = Ended {
-        order: results.len() as u64,
-        took: None,
+        order: results.len() as u64 + 1,
+        took,
         outcome: Some(outcome),
     };
     results.insert(task, ended);
 }
 
+/// One attempt, with its start and its length in seconds.
+pub(super) fn took(build: &BuildId, start: f64, seconds: f64) -> (BuildId, MachineTime) {
+    let spans = vec![((1e3 * start) as u64, (1e3 * (start + seconds)) as u64)];
+    (build.clone(), MachineTime { spans })
+}
+
 /// Spaces the sampled buckets evenly if choosing them one by one would take too long. Returns whether it did.
 fn simplify(build: &mut Build) -> Result<bool, Unrehearsed> {
-    if build.design.is_some() || build.embedding.is_some() || build.sensitivity.is_some() {
+    let only_embeds = build.embedding.as_ref().is_some_and(|search| !search.with_chain);
+    if build.design.is_some() || only_embeds || build.sensitivity.is_some() {
         return Ok(false);
     }
     let formats = build.space.split(build.size).0.len();
@@ -140,18 +183,9 @@ pub fn ready_after(
     tasks: &[Planned],
     ending: &BTreeSet<TaskId>,
 ) -> usize {
-    let mut ahead = Ahead {
-        results,
-        ended: BTreeMap::new(),
-    };
+    let mut ahead = Ahead::of(results);
     for planned in tasks.iter().filter(|planned| ending.contains(&planned.id)) {
-        let ended = Ended {
-            // After all real results.
-            order: u64::MAX / 2 + ahead.ended.len() as u64,
-            took: None,
-            outcome: Some(guess(build, &planned.task)),
-        };
-        ahead.ended.insert(planned.id, ended);
+        ahead.end(planned.id, guess(build, &planned.task), None);
     }
     let later = plan(build, &ahead);
     let ready = later.tasks.iter();
@@ -159,14 +193,79 @@ pub fn ready_after(
 }
 
 /// The real results so far, plus made-up ones.
-struct Ahead<'a> {
+pub(super) struct Ahead<'a> {
     results: &'a dyn Results,
     ended: BTreeMap<TaskId, Ended>,
+}
+
+impl<'a> Ahead<'a> {
+    pub(super) fn of(results: &'a dyn Results) -> Self {
+        Ahead {
+            results,
+            ended: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn end(&mut self, task: TaskId, outcome: Outcome, took: Option<(BuildId, MachineTime)>) {
+        let ended = Ended {
+            // After all real results.
+            order: u64::MAX / 2 + self.ended.len() as u64,
+            took,
+            outcome: Some(outcome),
+        };
+        self.ended.insert(task, ended);
+    }
 }
 
 impl Results for Ahead<'_> {
     fn ended(&self, task: &TaskId) -> Option<&Ended> {
         self.results.ended(task).or_else(|| self.ended.get(task))
+    }
+}
+
+impl Prices {
+    /// A made-up outcome whose times agree with these prices, and the seconds that the task takes.
+    pub fn run(&self, build: &Build, task: &Task) -> (Outcome, f64) {
+        let seconds = self.seconds(build, task);
+        let mut outcome = guess(build, task);
+        let timing = |seconds: f64| Timing::of(vec![1e6 * seconds], 1);
+        let decode = |input: Input| decoding(build, input.area_share(build.size));
+        match (task, &mut outcome) {
+            (_, Outcome::Train(trained)) => trained.seconds = seconds,
+            (Task::ProfileExecute(task), Outcome::ProfileExecute(profile)) => {
+                profile.batch = timing(self.forward(build, &task.net, area_of(build, task.shape)));
+                profile.single = profile.batch;
+            }
+            (Task::ProfileTraining(task), Outcome::ProfileTraining { rows }) => {
+                for row in rows {
+                    row.step = timing(self.step(build, &task.net, area_of(build, task.shape)));
+                }
+            }
+            (_, Outcome::ProfileAccess { rows }) => {
+                for row in rows {
+                    row.access.batch.decode = timing(decode(Input::Format(row.format)));
+                }
+            }
+            (Task::ProfileFiles(task), Outcome::ProfileFiles { access, .. }) => {
+                access.batch.decode = timing(decode(task.files.input()));
+            }
+            (
+                Task::ProfileAlternating(task),
+                Outcome::ProfileAlternating { rows } | Outcome::ProfileFinalists(FinalistTimes { rows, .. }),
+            ) => {
+                for (row, (storage, net)) in rows.iter_mut().zip(task.pairs()) {
+                    row.fill(InferenceTime {
+                        read_us: 0.0,
+                        decode_us: 1e6 * decode(storage.input()),
+                        transfer_us: 0.0,
+                        execute_us: 1e6 * self.forward(build, net, storage.input().area_share(build.size)),
+                    });
+                }
+            }
+            // No plan reads a time from the others.
+            _ => {}
+        }
+        (outcome, seconds)
     }
 }
 

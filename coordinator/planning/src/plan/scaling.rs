@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use imgcalc_shared::task::{Outcome, Task};
 use serde::Serialize;
 
-use super::rehearsal::{Unrehearsed, end, guess, prepare};
-use super::{Planned, Stage, Trials, Work, plan};
+use super::rehearsal::{Unrehearsed, end, prepare, took};
+use super::{Planned, Prices, Stage, Trials, plan};
 use crate::build::{Build, Width};
 
 /// Workers are useful until a build takes at most this multiple of its longest sequence.
 const NEARLY: f64 = 1.1;
 
-/// An estimate from made-up results. Costs are in [`Work::epochs`]. The field names are part of the public interface.
+/// An estimate from made-up results. Costs are in [`super::Work::epochs`]. The field names are part of the public interface.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Scaling {
     /// The build's own number of workers, and how many times as fast they are as one.
@@ -28,6 +28,30 @@ pub struct Scaling {
     pub cost_longest: f64,
 }
 
+/// The workers of a [`Timeline`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SimulatedPool {
+    pub workers: usize,
+    /// The GPUs of each worker. Only trainings use more than one.
+    pub gpus: u16,
+}
+
+impl SimulatedPool {
+    /// Each further GPU of a training adds this share of the first one's speed. This is assumed, not measured.
+    pub const GPU_EFFICIENCY: f64 = 0.8;
+    /// A training gives each of its GPUs at least this many images of a batch.
+    const IMAGES_PER_GPU_MIN: u32 = 4;
+
+    /// How many times as fast a worker runs a task as one GPU does.
+    fn speed(self, task: &Task) -> f64 {
+        let Task::Train(task) = task else {
+            return 1.0;
+        };
+        let used = (task.hyper.batch_size / Self::IMAGES_PER_GPU_MIN).min(self.gpus.into());
+        1.0 + Self::GPU_EFFICIENCY * f64::from(used.saturating_sub(1))
+    }
+}
+
 /// A simulated run of a build.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
@@ -40,6 +64,7 @@ pub struct Timeline {
 struct Running {
     planned: Planned,
     outcome: Outcome,
+    since: f64,
     until: f64,
     /// The number of tasks in the sequence that ends with it, without those that take no time.
     depth: usize,
@@ -47,8 +72,9 @@ struct Running {
 
 impl Scaling {
     /// Speed-ups are against the plan for one worker, so work that only a wide plan does is no gain.
-    pub fn of(build: &Build, stop: &dyn Fn() -> bool) -> Result<Scaling, Unrehearsed> {
-        let run = |task: &Task| (guess(build, task), Work::of(build, task).epochs);
+    pub fn of(build: &Build, prices: &Prices, stop: &dyn Fn() -> bool) -> Result<Scaling, Unrehearsed> {
+        let run = |task: &Task| prices.run(build, task);
+        let epoch = prices.epoch(build);
         let unlimited = |width| Timeline::of(&build.clone().on_workers(width), usize::MAX, &run, stop);
         let alone = unlimited(1)?.work();
         let widest = unlimited(Width::WORKERS_MAX)?;
@@ -68,17 +94,27 @@ impl Scaling {
                 .unwrap_or(Width::WORKERS_MAX),
             speedup_max: speedup(widest.length().min(own)),
             tasks_in_sequence: widest.in_sequence,
-            cost_in_sequence: widest.length().min(own),
-            cost_longest: widest.longest,
+            cost_in_sequence: widest.length().min(own) / epoch,
+            cost_longest: widest.longest / epoch,
         })
     }
 }
 
 impl Timeline {
-    /// Runs a build on so many workers, the longest path first. `run` gives the outcome and the duration of a task.
+    /// Runs a build on so many workers, the longest path first. `run` gives the outcome and the seconds of a task.
     pub fn of(
         build: &Build,
         workers: usize,
+        run: &dyn Fn(&Task) -> (Outcome, f64),
+        stop: &dyn Fn() -> bool,
+    ) -> Result<Timeline, Unrehearsed> {
+        Timeline::on(build, SimulatedPool { workers, gpus: 1 }, run, stop)
+    }
+
+    /// The same on workers with several GPUs. `run` gives the seconds on one GPU.
+    pub fn on(
+        build: &Build,
+        pool: SimulatedPool,
         run: &dyn Fn(&Task) -> (Outcome, f64),
         stop: &dyn Fn() -> bool,
     ) -> Result<Timeline, Unrehearsed> {
@@ -88,6 +124,11 @@ impl Timeline {
         if let Some(search) = build.search_hyper.as_mut().filter(|search| search.widens) {
             search.parallel = search.parallel.max(width);
         }
+        // Otherwise, only the last result of a round of nets leads to new tasks.
+        let nets_count_hours = build
+            .net_search()
+            .is_some_and(|search| search.budget.wall_hours.or(search.budget.gpu_hours).is_some());
+        let id = build.id();
         let mut timeline = Timeline::default();
         let mut waiting: Vec<Planned> = Vec::new();
         let mut running: Vec<Running> = Vec::new();
@@ -97,7 +138,7 @@ impl Timeline {
         let mut now = 0.0;
         while !stop() {
             let is_ready = |planned: &Planned| planned.needs.iter().all(|need| results.contains_key(need));
-            let idle = workers - running.len();
+            let idle = pool.workers - running.len();
             // Planning is slow, so it waits until a worker would be idle.
             if is_stale && waiting.iter().filter(|planned| is_ready(planned)).count() < idle {
                 let mut next = plan(&build, &results);
@@ -110,11 +151,17 @@ impl Timeline {
             }
             let ready = waiting.extract_if(.., |planned| is_ready(planned));
             for planned in ready.filter(|planned| started.insert(planned.id)).take(idle) {
-                let (outcome, duration) = run(&planned.task);
+                let (mut outcome, alone) = run(&planned.task);
+                let speed = pool.speed(&planned.task);
+                let duration = alone / speed;
+                if let Outcome::Train(trained) = &mut outcome {
+                    trained.seconds /= speed;
+                }
                 timeline.longest = timeline.longest.max(duration);
                 running.push(Running {
                     planned,
                     outcome,
+                    since: now,
                     until: now + duration,
                     depth: timeline.in_sequence + usize::from(duration > 0.0),
                 });
@@ -128,9 +175,16 @@ impl Timeline {
             let mut stages = BTreeSet::new();
             for one in running.extract_if(.., |one| one.until <= now) {
                 timeline.in_sequence = timeline.in_sequence.max(one.depth);
-                is_stale |= one.planned.decides && one.planned.stage != Stage::Trials;
+                is_stale |= one.planned.decides
+                    && one.planned.stage != Stage::Trials
+                    && (one.planned.stage != Stage::Nets || nets_count_hours);
                 stages.insert(one.planned.stage);
-                end(&mut results, one.planned.id, one.outcome);
+                end(
+                    &mut results,
+                    one.planned.id,
+                    one.outcome,
+                    Some(took(&id, one.since, now - one.since)),
+                );
             }
             let legs = trials.iter_mut().flat_map(|trials| trials.resume(&results));
             waiting.extend(legs.filter(|planned| !started.contains(&planned.id)));

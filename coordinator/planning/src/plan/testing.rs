@@ -96,7 +96,11 @@ pub fn over_nets(algorithm: NetAlgorithm) -> Build {
 pub fn embedding(verify: bool) -> Build {
     let settings = Embedding::default();
     Build {
-        embedding: Some(EmbeddingSearch { settings, verify }),
+        embedding: Some(EmbeddingSearch {
+            settings,
+            verify,
+            with_chain: false,
+        }),
         ..build()
     }
 }

@@ -1,11 +1,14 @@
 //! Tests the plan with results in any order and with failures.
 
+mod budget;
 mod classes;
 mod confirm;
 mod deploy;
 mod design;
 mod embedding;
 mod faster;
+mod forecast;
+mod joint;
 mod model;
 mod model_setup;
 mod nets;

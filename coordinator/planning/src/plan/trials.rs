@@ -11,10 +11,10 @@ use super::{Planned, Results, Stage, nothing_learned};
 use crate::build::{Build, BuildId};
 use crate::explore::{Findings, SearchFound, TrialContext};
 use crate::search::{
-    Decision, Ended as TrialEnded, Point, Report, Search, Slots, TrialId, Unfolded, at_point,
+    Decision, Ended as TrialEnded, HyperSearch, Point, Report, Search, Slots, TrialId, Unfolded, at_point,
 };
 use crate::versions::BuildVersions;
-use imgcalc_shared::format::Size;
+use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::task::{EpochRange, Input, Start, Task, TaskId, TrainTask, Trained};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -84,6 +84,23 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
         mix: Vec::new(),
         lessons: None,
     };
+    run(draft, search, template, format, time_us)
+}
+
+/// Plans the trials of a search that are trained like `template`, which reads `format`. Returns the same as [`plan`].
+pub(super) fn run(
+    draft: &mut Draft,
+    search: &HyperSearch,
+    template: TrainTask,
+    format: Format,
+    time_us: Option<f64>,
+) -> (bool, Option<Trials>) {
+    let build = draft.build;
+    let columns = if build.joint.is_some() {
+        draft.columns_of(format)
+    } else {
+        draft.columns(format.family())
+    };
     let mut trials = Trials {
         search: search.search.clone(),
         slots: build.search_slots().unwrap_or(Slots::new(1)),
@@ -91,17 +108,21 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
             build: build.id(),
             versions: build.versions.clone(),
             size: build.size,
-            columns: draft.columns(format.family()).id,
+            columns: columns.id,
             template,
             points: BTreeMap::new(),
             trainings: BTreeMap::new(),
         },
         unfolded: Arc::default(),
     };
-    for planned in trials.resume(draft.results) {
+    for planned in trials.resume(&draft.search_results()) {
         draft.add(planned);
     }
-    let trained = |task: &TaskId| draft.results.trained(task);
+    if build.cutoff().is_some() {
+        Arc::make_mut(&mut trials.unfolded).is_over = true;
+    }
+    let results = draft.search_results();
+    let trained = |task: &TaskId| results.trained(task);
     let trainings = trials.legs.trainings.iter();
     let trainings = trainings
         .map(|(leg, task)| (*leg, (*task, trained(task))))
@@ -113,7 +134,7 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
     };
     let found = SearchFound::of(search, context, Arc::clone(&trials.unfolded), &trainings);
     let complete = trials.is_over();
-    if complete && found.facts.best.is_none() {
+    if complete && found.facts.best.is_none() && build.joint.is_none() {
         let best = found.unfolded.history.best();
         let trained = best.and_then(|best| trainings.get(&(best.trial, best.at))?.1);
         let why = nothing_learned("trial", trained);
@@ -226,6 +247,8 @@ fn reports(trained: &Trained, after: u32) -> Vec<Report> {
 /// Number of trials that the budget still allows; 0 if it does not limit trainings.
 pub(super) fn unknown(build: &Build, findings: &Findings) -> usize {
     match (build.hyper_search(), &findings.hyper) {
+        // Its trials are limited by their epochs.
+        _ if build.joint.is_some() => 0,
         (Some(search), None) => unknown_after(&search.search, 0),
         (Some(search), Some(found)) if !found.facts.is_over => {
             unknown_after(&search.search, found.facts.trials.len())

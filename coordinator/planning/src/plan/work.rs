@@ -1,4 +1,4 @@
-//! The work in a task, for estimates of the time left. Encoding AVIF can take longer than the net, so it is counted apart.
+//! The work in a task, whatever its net and hardware. Encoding AVIF can take longer than the net, so it is counted apart.
 
 use crate::build::Build;
 use crate::confirm::Confirm;
@@ -7,7 +7,7 @@ use crate::confirm::model::{PROBED_IMAGES, SCREENED_IMAGES};
 use imgcalc_shared::task::{Codec, Input, ModelStep, Task};
 
 /// Running a net takes about this share of the time of training it.
-const FORWARD_SHARE: f64 = 0.3;
+pub(super) const FORWARD_SHARE: f64 = 0.3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Work {
@@ -18,9 +18,6 @@ pub struct Work {
 }
 
 impl Work {
-    /// What one core takes to encode a pixel as AVIF, until a build has measured it.
-    pub const AVIF_PIXEL_SECONDS: f64 = 1e-6;
-
     /// Profiles and columns count as nothing.
     pub fn of(build: &Build, task: &Task) -> Work {
         let epochs = task.cost(build.size);

@@ -193,6 +193,8 @@ impl NetSearch {
             let allowed = "a single net has no other net to share weights with; add more widths, depths or kernels to \
                            the space, or use `random`";
             ensure(self.space.count() != Some(1), "algorithm", "supernet", allowed)?;
+            let allowed = "only resnet_like and mobile_like can share weights; use another algorithm";
+            ensure(self.space.can_share_weights(), "algorithm", "supernet", allowed)?;
         }
         let (candidates, trainings) = (self.candidates, self.trainings());
         let allowed = format!("must be at least {trainings} (budget.trainings)");

@@ -9,7 +9,7 @@ use super::draw::Draws;
 use super::{Domain, Parameters, Point, TrialId, Value};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::net;
-use imgcalc_shared::training::{MobileStage, Net, ResnetStage};
+use imgcalc_shared::training::{Backbone, MobileStage, Net, ResnetStage};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
@@ -42,6 +42,7 @@ pub struct NetSpace {
     /// Allowed numbers of blocks in a stage.
     pub depths: Vec<u16>,
     /// Allowed kernel sizes in a stage. They must be odd.
+    #[serde(default)]
     pub kernels: Vec<u16>,
     /// Allowed factors by which a `mobile_like` block expands its channels internally.
     #[serde(default)]
@@ -56,6 +57,10 @@ pub enum NetName {
     ResnetLike,
     /// [`Net::MobileLike`].
     MobileLike,
+    /// [`Net::SmallResnet`], whose first width decides the others. It can be the backbone of a detector.
+    SmallResnet,
+    /// [`Net::Plain`], which has only a width.
+    Plain,
 }
 
 /// The values that are chosen for every stage, in the order of the features.
@@ -68,15 +73,25 @@ impl NetSpace {
     /// Checks the space. An error names the field and says what to do.
     pub fn check(&self) -> Result<(), FieldError> {
         let names: Vec<&str> = self.names.iter().map(|name| name.text()).collect();
-        let once = matches!(names[..], [_]) || matches!(names[..], [one, other] if one != other);
-        let allowed = "list resnet_like, mobile_like or both, each once";
+        let once = !names.is_empty() && names.iter().collect::<HashSet<_>>().len() == names.len();
+        let allowed = "list one or more of resnet_like, mobile_like, small_resnet and plain, each once";
         ensure(once, "names", format!("{names:?}"), allowed)?;
         let stem = std::slice::from_ref(&self.stem);
         all_within("stem", stem, 1..=WIDTH_MAX)?;
         all_within("stages", &self.stages, 1..=STAGES_MAX)?;
         all_within("widths", &self.widths, 1..=WIDTH_MAX)?;
         all_within("depths", &self.depths, 1..=DEPTH_MAX)?;
-        all_within("kernels", &self.kernels, 1..=KERNEL_MAX)?;
+        if self.names.iter().any(|name| name.has(KERNEL, 1)) {
+            all_within("kernels", &self.kernels, 1..=KERNEL_MAX)?;
+        } else {
+            let allowed = "only resnet_like and mobile_like have a choice of kernels; leave them out";
+            ensure(
+                self.kernels.is_empty(),
+                "kernels",
+                format!("{:?}", self.kernels),
+                allowed,
+            )?;
+        }
         for side in &self.kernels {
             ensure(
                 side % 2 == 1,
@@ -98,6 +113,13 @@ impl NetSpace {
             }
         }
         Ok(())
+    }
+
+    /// Whether every net is a subnet of the [largest](NetSpace::largest) of its kind.
+    pub fn can_share_weights(&self) -> bool {
+        self.names
+            .iter()
+            .all(|name| matches!(name, NetName::ResnetLike | NetName::MobileLike))
     }
 
     /// Number of nets in the space; `None` if it does not fit into 64 bits.
@@ -137,6 +159,13 @@ impl NetSpace {
         let number = |part: &str, stage: u16| number(point, &format!("{part}{stage}"));
         let stages = 1..=count;
         Some(match name {
+            NetName::Plain => Net::Plain {
+                width: number(WIDTH, 1)?,
+            },
+            NetName::SmallResnet => Net::SmallResnet {
+                width: number(WIDTH, 1)?,
+                blocks: stages.map(|stage| number(DEPTH, stage)).collect::<Option<_>>()?,
+            },
             NetName::ResnetLike => Net::ResnetLike {
                 stem: self.stem,
                 stages: stages
@@ -165,12 +194,36 @@ impl NetSpace {
         })
     }
 
-    /// The net with the most stages and the largest value in each. Every other net of this kind is a subnet of it.
+    /// The same for the task of the spec's net: for a detector, the point gives the backbone.
+    pub fn net_like(&self, point: &Point, of_spec: &Net) -> Option<Net> {
+        let found = self.net(point)?;
+        let mut whole = of_spec.clone();
+        let (Net::FasterRcnn(detector) | Net::MaskRcnn(detector)) = &mut whole else {
+            return Some(found);
+        };
+        let Net::SmallResnet { width, blocks } = found else {
+            return None;
+        };
+        detector.backbone = Backbone::SmallResnet { width, blocks };
+        Some(whole)
+    }
+
+    /// The kind of a point's net, and the channels of its first stage.
+    pub fn name_and_width(&self, point: &Point) -> Option<(NetName, u16)> {
+        Some((self.group(point)?.0, number(point, &format!("{WIDTH}1"))?))
+    }
+
+    /// The net with the most stages and the largest value in each.
     pub fn largest(&self, name: NetName) -> Net {
         let most = |values: &[u16]| values.iter().copied().max().unwrap_or(1);
         let (width, depth, kernel) = (most(&self.widths), most(&self.depths), most(&self.kernels));
         let (stem, count) = (self.stem, usize::from(most(&self.stages)));
         match name {
+            NetName::Plain => Net::Plain { width },
+            NetName::SmallResnet => Net::SmallResnet {
+                width,
+                blocks: vec![depth; count],
+            },
             NetName::ResnetLike => {
                 let stage = ResnetStage { width, depth, kernel };
                 Net::ResnetLike {
@@ -258,7 +311,12 @@ impl NetSpace {
         let (name, stages) = self.group(point)?;
         let most = self.stages.iter().copied().max().unwrap_or(0);
         let mut features = vec![
-            f64::from(name == NetName::MobileLike),
+            match name {
+                NetName::ResnetLike => 0.0,
+                NetName::SmallResnet => 0.25,
+                NetName::Plain => 0.5,
+                NetName::MobileLike => 1.0,
+            },
             f64::from(stages) / f64::from(most),
         ];
         for stage in 1..=most {
@@ -283,7 +341,7 @@ impl NetSpace {
     /// The names of all values chosen for the stages of a net, each with its allowed values.
     fn parts(&self, name: NetName, stages: u16) -> impl Iterator<Item = (String, &[u16])> {
         (1..=stages).flat_map(move |stage| {
-            let of_name = move |(part, _): &(&str, &[u16])| name.expands() || *part != EXPANSION;
+            let of_name = move |(part, _): &(&str, &[u16])| name.has(part, stage);
             let lists = self.lists().into_iter().filter(of_name);
             lists.map(move |(part, values)| (format!("{part}{stage}"), values))
         })
@@ -295,7 +353,17 @@ impl NetSpace {
             let mut sides = self.parts(name, stages).map(|(_, values)| values.len() as u64);
             (name, stages, sides.try_fold(1_u64, u64::checked_mul))
         };
-        let of_name = |&name: &NetName| self.stages.iter().map(move |&stages| group(name, stages));
+        let of_name = |&name: &NetName| {
+            let choices = if name == NetName::Plain {
+                1
+            } else {
+                self.stages.len()
+            };
+            self.stages
+                .iter()
+                .take(choices)
+                .map(move |&stages| group(name, stages))
+        };
         self.names.iter().flat_map(of_name).collect()
     }
 
@@ -305,7 +373,15 @@ impl NetSpace {
         };
         let name = self.names.iter().find(|name| name.text() == text)?;
         let stages = number(point, "stages").filter(|stages| self.stages.contains(stages))?;
-        Some((*name, stages))
+        // A plain net has no choice of stages, and must have only one point.
+        Some((
+            *name,
+            if *name == NetName::Plain {
+                self.stages[0]
+            } else {
+                stages
+            },
+        ))
     }
 
     /// Keeps only the values that are used by a net of this kind with this many stages. Returns `None` if a value is
@@ -325,11 +401,19 @@ impl NetName {
         match self {
             NetName::ResnetLike => "resnet_like",
             NetName::MobileLike => "mobile_like",
+            NetName::SmallResnet => "small_resnet",
+            NetName::Plain => "plain",
         }
     }
 
-    fn expands(self) -> bool {
-        self == NetName::MobileLike
+    /// Whether this value is chosen for a stage, which is counted from 1.
+    fn has(self, part: &str, stage: u16) -> bool {
+        match self {
+            NetName::ResnetLike => part != EXPANSION,
+            NetName::MobileLike => true,
+            NetName::SmallResnet => part == DEPTH || (part, stage) == (WIDTH, 1),
+            NetName::Plain => (part, stage) == (WIDTH, 1),
+        }
     }
 }
 

@@ -28,6 +28,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     super::embedding::check(spec)?;
     super::sensitivity::check(spec)?;
     super::search::check(spec)?;
+    super::joint::check(spec)?;
     profile(spec)?;
     if let Some(confirm) = &spec.confirm {
         confirm.check().map_err(|error| error.of("confirm"))?;

@@ -130,7 +130,7 @@ impl ConfirmSpec {
         if build.model.is_some() && self.trainings.is_none() && build.confirmation().is_none() {
             request.trainings = MODEL_RUNS;
         }
-        if build.faster().is_some() {
+        if build.faster().is_some() || build.joint.is_some() {
             request.goal = self.goal.unwrap_or(Goal::Time);
         }
         if self.images.is_some() {
@@ -153,8 +153,6 @@ impl ConfirmSpec {
                 counts_changes: setup.outputs.is_empty()
                     && build.faster().is_none_or(|faster| faster.labels.is_empty()),
                 has_details: true,
-                rules: None,
-                proves_repairs: true,
                 protects_classes: setup.model.answer().has_classes() && request.recall != Some(0.0),
                 are_frames: dataset.source.are_frames,
                 ..terms
@@ -288,7 +286,6 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
         has_details: false,
         are_frames: false,
         protects_classes: false,
-        proves_repairs: false,
         group_size: None,
         rules: Some(crate::build::RULES),
         groups_count_once: source.near_duplicates > 0

@@ -204,7 +204,7 @@ impl Spec {
 }
 
 /// 16, or 8 for small images; otherwise the largest side below 16 that tiles them. If none does, the error names 16.
-fn block_for(size: Size) -> u16 {
+pub(super) fn block_for(size: Size) -> u16 {
     let preferred = if size.height.min(size.width) >= 64 {
         [16, 8]
     } else {

@@ -19,6 +19,8 @@ pub enum Method {
     Embedding,
     /// A balanced design shows how much each primitive of the format matters.
     Sensitivity,
+    /// The embedding and the chain run beside each other, and share one answer.
+    EmbeddingAndChain,
 }
 
 impl Method {
@@ -29,6 +31,7 @@ impl Method {
             Method::Design => "design",
             Method::Embedding => "embedding",
             Method::Sensitivity => "sensitivity",
+            Method::EmbeddingAndChain => "embedding_and_chain",
         }
     }
 }
@@ -66,7 +69,7 @@ pub struct EmbeddingSpec {
 impl Spec {
     /// The search by embedding; `None` if the spec uses another method.
     pub fn embedding_search(&self) -> Option<EmbeddingSearch> {
-        if self.method != Method::Embedding {
+        if !matches!(self.method, Method::Embedding | Method::EmbeddingAndChain) {
             return None;
         }
         let (spec, default) = (&self.embedding, Embedding::default());
@@ -87,6 +90,7 @@ impl Spec {
         Some(EmbeddingSearch {
             settings,
             verify: spec.verify.unwrap_or(true),
+            with_chain: self.method == Method::EmbeddingAndChain,
         })
     }
 }
@@ -96,8 +100,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
         if spec.embedding == EmbeddingSpec::default() {
             return Ok(());
         }
-        let allowed =
-            "the spec has an [embedding] table: set `method = \"embedding\"`, or leave the table out";
+        let allowed = "the spec has an [embedding] table: set `method = \"embedding\"` or `\"embedding_and_chain\"`, or leave the table out";
         return Err(FieldError::new(
             "method",
             format!("{:?}", spec.method.name()),
@@ -128,6 +131,16 @@ mod tests {
             (search.settings.steps, search.settings.seed, search.verify),
             (20, 7, false)
         );
+    }
+
+    #[test]
+    fn the_chain_is_stored_only_where_the_spec_asks_for_it() {
+        let stored = |method: &str| {
+            let spec = parse(&format!("method = '{method}'\nembedding.steps = 3")).unwrap();
+            serde_json::to_value(spec.embedding_search()).unwrap()
+        };
+        assert_eq!(stored("embedding").get("with_chain"), None);
+        assert_eq!(stored("embedding_and_chain")["with_chain"], true);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! `preset = "find"`: the defaults of `imgcalc find`, for every field that a spec leaves out.
 
 use super::{DatasetFacts, Spec, StartSpec, Surroundings};
+use crate::search::JointSearch;
 use imgcalc_shared::dataset::{are_unequal, class_sizes};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::net::ScriptFacts;
@@ -16,6 +17,8 @@ const SEEN: u32 = 16_000;
 /// Maximum number of validation images for the scores, of which there are more than a hundred, and for the searches.
 const SCORED_MAX: u32 = 512;
 const SEARCHED_MAX: u32 = 2_000;
+/// The same for a joint search, in which every epoch ends with them.
+const JOINT_VALIDATION_MAX: u32 = 1_000;
 /// The images of each candidate's own training, and the least for an average class.
 const TUNED: u32 = 1_536;
 const TUNED_PER_CLASS: u32 = 10;
@@ -23,6 +26,8 @@ const TUNED_PER_CLASS: u32 = 10;
 const WEIGHTS_RATE: f64 = 0.002;
 /// A candidate's own training divides the rate by this. It is too short to recover from larger steps.
 const TUNING_DIVISOR: f64 = 20.0;
+/// The same for a link of a joint search's chain.
+const LINK_RATE_DIVISOR: f64 = 4.0;
 
 /// A detector learns from many objects in each image, so it sees fewer images, in smaller batches. Its heads are new, and its own
 /// trainings must fit them to one picture size.
@@ -34,12 +39,14 @@ pub fn script_rate(script: &ScriptFacts) -> Option<f64> {
     script.pretrained.and(script.learning_rate.or(Some(SCRIPT_RATE)))
 }
 
-/// The preset as tables of a spec, of which `[confirm]` is the last. `rate` is that for pretrained weights.
+/// The preset as tables of a spec, of which `[confirm]` is the last. `rate` is that for pretrained weights. It is a design,
+/// unless a `joint` search is asked for.
 pub fn find(
     net: &Net,
     weights: Option<&str>,
     rate: Option<f64>,
     epochs: Option<u32>,
+    joint: Option<JointSearch>,
     dataset: &DatasetFacts,
 ) -> String {
     let splits = dataset.splits;
@@ -61,7 +68,12 @@ pub fn find(
     };
     let rate = rate.or(weights.and(Some(WEIGHTS_RATE)));
     let rates = rate.map_or(String::new(), |rate| {
-        let transfer = rate / divisor;
+        let transfer = rate
+            / if joint.is_some() {
+                LINK_RATE_DIVISOR
+            } else {
+                divisor
+            };
         format!("learning_rate = {rate:e}\nlearning_rate_transfer = {transfer:.1e}\n")
     });
     let (start, least) = match (weights, rate) {
@@ -77,20 +89,39 @@ pub fn find(
     };
     // Without test images, half of the validation images have to stay unseen.
     let validation = splits.validation.div_ceil(if splits.test > 0 { 1 } else { 2 });
+    let (validation_max, search) = if let Some(joint) = joint {
+        (
+            JOINT_VALIDATION_MAX,
+            format!(
+                "input = \"picture\"\n\n{}",
+                super::joint::tables(net, joint.time, epochs, dataset)
+            ),
+        )
+    } else {
+        let tuned = TUNED.max(TUNED_PER_CLASS * dataset.classes);
+        (
+            SCORED_MAX,
+            format!(
+                "\n[design]\nsteps = 0\nfactors = [24]\n{scoring}\ntuning_images = {tuned}\n\n[space]\nquants = [4, 10, 24, 56, 128]\n"
+            ),
+        )
+    };
     format!(
         "[training]\n{start}\n{rates}epochs = {epochs}\nwarmup_epochs = {}\n{batches}\n\
-         validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}\n\
-         [design]\nsteps = 0\nfactors = [24]\n{scoring}\ntuning_images = {}\n\n[space]\nquants = [4, 10, 24, 56, 128]\n\n\
+         validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}{search}\n\
          [baselines]\nfiles = [\"{}\"]\n\n[confirm]\nsearch_images = {SEARCHED_MAX}\n{}",
         u32::from(epochs >= 4),
-        validation.min(SCORED_MAX),
-        TUNED.max(TUNED_PER_CLASS * dataset.classes),
+        validation.min(validation_max),
         if dataset.has_jpeg_files {
             "jpeg-source"
         } else {
             "png"
         },
-        if dataset.has_avif { "" } else { NO_AVIF }
+        if dataset.has_avif || joint.is_some() {
+            ""
+        } else {
+            NO_AVIF
+        }
     )
 }
 
@@ -102,6 +133,12 @@ pub(super) fn overrides(spec: &mut Table) -> Result<Option<Table>, FieldError> {
     ensure(name.as_str() == Some("find"), "preset", name, "must be \"find\"")?;
     if spec.contains_key("model") {
         return Ok(None);
+    }
+    if spec
+        .get("search")
+        .is_some_and(|search| search.get("joint").is_some())
+    {
+        return Ok(Some(spec.clone()));
     }
     let method = spec.entry("method").or_insert("design".into());
     let allowed = "the preset \"find\" is a design; leave one of them out";
@@ -123,17 +160,36 @@ impl Spec {
         };
         let usual = script.and_then(script_rate).or(weights.and(Some(WEIGHTS_RATE)));
         let rate = usual.map(|usual| training.learning_rate.unwrap_or(usual));
-        let text = find(&self.net, weights, rate, training.epochs, &surroundings.dataset);
+        let text = find(
+            &self.net,
+            weights,
+            rate,
+            training.epochs,
+            self.search.joint,
+            &surroundings.dataset,
+        );
         let refused = |error: toml::de::Error| FieldError::new("preset", "\"find\"", error.message());
         for (name, mut fields) in toml::from_str::<BTreeMap<String, Table>>(&text).map_err(refused)? {
-            fields.extend(
-                all.get(&name)
-                    .and_then(Value::as_table)
-                    .cloned()
-                    .unwrap_or_default(),
-            );
+            for (key, written) in all
+                .get(&name)
+                .and_then(Value::as_table)
+                .cloned()
+                .unwrap_or_default()
+            {
+                match (fields.get_mut(&key), written) {
+                    (Some(Value::Table(defaults)), Value::Table(written)) if key == "joint" => {
+                        defaults.extend(written)
+                    }
+                    (_, written) => drop(fields.insert(key, written)),
+                }
+            }
             all.insert(name, fields.into());
         }
+        // `--budget` may have replaced the written one.
+        all.extend(
+            self.budget
+                .map(|limit| ("budget".to_string(), Value::from(limit.to_string()))),
+        );
         Ok(all.try_into::<Spec>().map_err(refused)?.for_script(script))
     }
 }

@@ -12,7 +12,7 @@ pub use model::match_labels;
 
 use super::{Method, Spec, StartSpec};
 use crate::build::Build;
-use crate::build::Width;
+use crate::build::{Width, profile_batch};
 use crate::chain::Strategy;
 use crate::design::Design;
 use crate::search::{HyperSearch, NetSearch};
@@ -23,27 +23,9 @@ use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::ModelFacts;
 use imgcalc_shared::net::{ScriptFacts, WeightsFacts};
-use imgcalc_shared::profile::earlier_classes;
 use imgcalc_shared::space::Space;
 use imgcalc_shared::task::Versions;
 use imgcalc_shared::training::Net;
-
-/// Number of images in a batch when times are measured, if the dataset has that many.
-const PROFILE_BATCH: u32 = 64;
-/// On a GPU, a batch has this many pixels, within these numbers of images. With fewer, all small planes would take the
-/// same time: that of launching the kernels.
-const PROFILE_PIXELS_GPU: u64 = 1 << 24;
-const PROFILE_BATCH_GPU_MAX: u32 = 512;
-
-/// The default number of images in a batch when times are measured on this hardware class.
-fn profile_batch(hardware: &str, size: Size) -> u32 {
-    // The batch is part of a build's id, so the classes of earlier releases keep theirs.
-    if earlier_classes(hardware).is_none() {
-        return PROFILE_BATCH;
-    }
-    let images = PROFILE_PIXELS_GPU / (u64::from(size.height) * u64::from(size.width)).max(1);
-    (images as u32).clamp(PROFILE_BATCH, PROFILE_BATCH_GPU_MAX)
-}
 
 /// The facts about a dataset that a build needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -176,6 +158,9 @@ impl Spec {
             ));
         }
         let mut spec = self.completed(surroundings)?;
+        if spec.search.joint.is_some() {
+            spec.confirm.get_or_insert_default();
+        }
         spec.leave_out_trainings(&surroundings.dataset)?;
         let design = spec.resolve_design(surroundings)?;
         // Other presets have other epochs and blocks, which some fields must fit.
@@ -210,7 +195,8 @@ impl Spec {
         let sample = dataset.splits.validation.max(dataset.splits.train);
         let allowed = format!("a batch is taken from one split, and the largest has {sample} images");
         let hardware = self.profile.hardware.as_ref().unwrap_or(&surroundings.hardware);
-        let usual = profile_batch(hardware, dataset.size);
+        let usual = super::joint::profile_batch(self, hardware, dataset.size)
+            .unwrap_or(profile_batch(hardware, dataset.size));
         let batch = self.profile.batch.unwrap_or(usual.min(sample));
         ensure(batch <= sample, "profile.batch", batch, allowed)?;
 
@@ -261,6 +247,7 @@ impl Spec {
             sensitivity,
             search_nets: self.search_nets_of(&feasible)?,
             search_hyper: self.search_hyper_of(&feasible)?,
+            joint: self.search.joint,
             batch,
             hardware: hardware.clone(),
             baselines,
@@ -272,12 +259,14 @@ impl Spec {
             confirm: None,
             table: None,
             is_pinned: false,
+            budget: self.budget.map(Into::into),
             amendments: Vec::new(),
             versions: BuildVersions::new(Versions::current().clone()),
             width: Some(Width {
                 workers: self.workers.count,
                 keeps_segments: self.chain.segments.is_some(),
                 rules: Some(crate::build::RULES),
+                has_portable_id: false,
             }),
         };
         let confirm = self.confirm.as_ref().map(|spec| spec.resolve(&build, dataset));

@@ -2,8 +2,8 @@
 
 use super::Spec;
 use crate::search::{
-    Algorithm, Budget, Epochs, Hours, HyperSearch, NetAlgorithm, NetSearch, NetSpace, PARALLEL_MAX,
-    Parameters, Search,
+    Algorithm, Budget, Epochs, Hours, HyperSearch, JointSearch, NetAlgorithm, NetSearch, NetSpace,
+    PARALLEL_MAX, Parameters, Search,
 };
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::{FieldError, ensure, within};
@@ -20,6 +20,9 @@ pub struct SearchSpec {
     pub nets: Option<NetSearchSpec>,
     /// A search over hyper-parameters. If nets are searched too, it uses the best net found.
     pub hyper: Option<HyperSearchSpec>,
+    /// Joins them with the search over formats, under the build's budget.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub joint: Option<JointSearch>,
 }
 
 /// `[search.nets]`.

@@ -1,7 +1,8 @@
 //! Commands on builds: submit, direct, amend, finish, remove.
 
-use super::{BuildPhase, BuildState, State, charge, refused};
+use super::{Account, BuildPhase, BuildState, State, refused};
 use crate::ledger::{Effect, Ending, Wanted};
+use imgcalc_planning::budget::CutScope;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::confirm::Confirm;
 use imgcalc_shared::task::TaskId;
@@ -49,6 +50,7 @@ impl State {
             submitted_at_ms: at_ms,
             resubmitted_at_ms: None,
             priority,
+            account: self.keeps_accounts().then(Account::default),
         };
         let state = self.builds.entry(id.clone()).or_insert(fresh);
         // Whatever made the build impossible may have changed. If not, the leader refuses it again.
@@ -94,9 +96,18 @@ impl State {
         let Some(state) = self.builds.get_mut(id) else {
             return refused(format!("there is no build {id}"));
         };
+        let draws_on_budget = amendment.draws_on_budget();
+        let may_lift_refusal = match amendment {
+            Amendment::Grant(_) => true,
+            Amendment::Confirm(_) => state.build.cutoff_of(CutScope::Everything).is_some(),
+            _ => false,
+        };
         match &state.phase {
+            BuildPhase::Ended { .. } if may_lift_refusal => {}
             BuildPhase::Cancelled if matches!(amendment, Amendment::Withdraw { .. }) => {}
             BuildPhase::Cancelled => return refused(format!("build {id} is cancelled: resume it first")),
+            // Other times may lift a refusal.
+            BuildPhase::Ended { .. } if matches!(amendment, Amendment::Hardware { anew: true, .. }) => {}
             BuildPhase::Ended {
                 ending: Ending::Refused(why),
                 ..
@@ -110,9 +121,19 @@ impl State {
         if !known && matches!(state.phase, BuildPhase::Ended { .. }) {
             state.phase = BuildPhase::Running;
         }
+        if !known && draws_on_budget {
+            self.await_answer(id);
+        }
         Effect::Amended {
             build: id.clone(),
             known,
+        }
+    }
+
+    /// Counts the work of a build against its budget again.
+    pub(super) fn await_answer(&mut self, id: &BuildId) {
+        if let Some(account) = self.account_mut(id) {
+            account.answered_at_ms = None;
         }
     }
 
@@ -138,6 +159,12 @@ impl State {
                     tasks,
                     at_ms,
                 };
+                if let Some(account) = &mut state.account {
+                    account.reading.money_per_hour = 0.0;
+                    if *ending == Ending::Done {
+                        account.answered_at_ms.get_or_insert(at_ms);
+                    }
+                }
                 Effect::Finished { build: id.clone() }
             }
             Some(_) => refused(format!("build {id} is not running")),
@@ -152,8 +179,8 @@ impl State {
         self.builds.retain(|id, _| !builds.contains(id));
         let mut removed = Vec::new();
         for id in tasks {
-            if let Some(record) = self.tasks.remove(id) {
-                charge(&mut self.worked_ms, &record, at_ms);
+            self.charge(id, at_ms);
+            if self.tasks.remove(id).is_some() {
                 removed.push(*id);
             }
         }

@@ -114,7 +114,7 @@ impl<D: Disk> Node<D> {
                 votes: members.voters.contains(id),
                 leads: leader == Some(*id),
                 entry: known.map(|(_, entry, _)| *entry),
-                heard: known.map(|(.., heard)| *heard),
+                heard: known.map(|_| !self.replica.is_silent(*id)),
                 format: self.format_of(*id),
             }
         };

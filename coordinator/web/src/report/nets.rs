@@ -83,7 +83,7 @@ fn summary(facts: &NetSearchFacts) -> String {
     format!(
         "<section><h2>Search over nets</h2>\n<p>Algorithm: {}, on <code>{}</code>{within}: {} candidates ({}), {} epochs each; budget: {}.</p>\n{best}</section>\n",
         escape(&facts.algorithm.to_string()),
-        facts.format,
+        facts.input_words(),
         facts.candidates.len(),
         statuses.join(", "),
         facts.epochs,
@@ -179,7 +179,7 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
         facts.measured,
         facts.candidates.len(),
         ranked.len(),
-        facts.format
+        facts.input_words()
     );
     figure(
         "Accuracy of nets versus inference time",

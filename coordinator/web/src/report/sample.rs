@@ -391,6 +391,7 @@ pub(super) fn embedding(answer: &Answer) -> EmbeddingFacts {
     EmbeddingFacts {
         steps: answer.candidates.iter().step_by(12).map(step).collect(),
         map: answer.candidates.iter().enumerate().map(place).collect(),
+        to_densest: Vec::new(),
         cost_epochs: 8.0,
         found: Some(0.75),
         seconds: 60.0,

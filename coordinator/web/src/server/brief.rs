@@ -28,6 +28,9 @@ const UNUSED: [&str; 4] = ["task", "tasks", "weights", "weights_digest"];
 struct Brief<'a> {
     #[serde(flatten)]
     headline: Headline<'a>,
+    /// What is spent and left, as labelled lines.
+    cost_facts: Vec<(&'static str, String)>,
+    group_warning: Option<&'a str>,
     /// The lead with short names, and what they stand for.
     summary: Option<Summary>,
     names: Names,
@@ -124,8 +127,11 @@ fn brief(seen: &Seen) -> Brief<'_> {
         .time_budgets()
         .next()
         .map_or(Goal::Bytes, |_| Goal::Time);
+    let headline = Headline::new(view, plan, answer, seen.waits.as_deref());
     Brief {
-        headline: Headline::new(view, plan, answer, seen.waits.as_deref()),
+        cost_facts: headline.cost.facts(),
+        group_warning: seen.group_warning.as_deref(),
+        headline,
         summary: Summary::short(answer),
         names: Names::of(answer).quoted(),
         tried: answer.faster.as_ref().map(faster::tried),

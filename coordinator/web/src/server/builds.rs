@@ -75,6 +75,7 @@ async fn build(Found(seen): Found) -> Answer {
     } = &*seen;
     let mut status = Status::new(view, plan, answer, seen.waits.as_deref(), seen.coordinator);
     status.attempts = None;
+    status.group_warning = seen.group_warning.as_deref();
     json(status)
 }
 

@@ -57,6 +57,8 @@ pub(super) struct Seen {
     pub(super) waits: Option<String>,
     /// Whether a coordinator is running.
     pub(super) coordinator: bool,
+    /// Names the coordinators that do not answer.
+    pub(super) group_warning: Option<String>,
     /// Workers that were heard from recently.
     pub(super) workers: Vec<WorkerView>,
     summary: Option<BuildSummary>,
@@ -159,6 +161,7 @@ impl Gateway {
         let id = find_among(&ids, Some(build))?;
         let summary = overview.builds.iter().find(|summary| summary.id == id).cloned();
         let coordinator = matches!(source, Source::Running(_));
+        let group_warning = source.group_warning().await;
         let will_do = |seen: &Arc<Seen>| {
             let view = &seen.view;
             let is_current = match view.phase {
@@ -171,7 +174,10 @@ impl Gateway {
                 // Once all workers have stopped, nothing happens to the build unless its summary changes.
                 _ => view.running.is_empty() && seen.summary == summary,
             };
-            is_current && view.id == id && seen.coordinator == coordinator
+            is_current
+                && view.id == id
+                && seen.coordinator == coordinator
+                && seen.group_warning == group_warning
         };
         if let Some(seen) = before.filter(will_do) {
             return Ok(seen);
@@ -192,6 +198,7 @@ impl Gateway {
             brief: OnceLock::new(),
             waits,
             coordinator,
+            group_warning,
             workers: overview.workers,
             summary,
             read_at: Instant::now(),

@@ -38,10 +38,17 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String, read_only: b
             refuse_other_base(&gateway, &file).await?;
         }
         let earlier = gateway.build(&file.spec.name, true).await.ok();
+        let ledger = gateway.overview().await.ok();
+        let price = ledger.and_then(|ledger| dry_run::highest_price(&ledger.overview.pools));
         // Planning takes a while, and so does access to a base.
         while_awaited(move |is_abandoned| {
             let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
-            dry_run::dry_run(&file, None, None, earlier, is_abandoned)
+            // A spec is planned while it is typed, which leaves no time for a timing.
+            let rates = dry_run::Rates {
+                price,
+                timing: &|_| Ok(None),
+            };
+            dry_run::dry_run(&file, None, None, earlier, rates, is_abandoned)
         })
         .await?
     };

@@ -20,7 +20,7 @@ fn nets(name: NetName) -> Vec<Net> {
         depths: vec![1, 2],
         kernels: vec![1, 3],
         expansions: match name {
-            NetName::ResnetLike => Vec::new(),
+            NetName::ResnetLike | NetName::SmallResnet | NetName::Plain => Vec::new(),
             NetName::MobileLike => vec![1, 2],
         },
     };

@@ -5,9 +5,9 @@ use crate::show::output::{self, Output};
 use crate::show::{budgets, embedding, lead, net_search, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
 use imgcalc_client::missing_worker::waits_for;
-use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, time_left, warnings};
+use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, warnings};
 use imgcalc_client::source::Source;
-use imgcalc_client::status::{Status, device_seconds, refusal};
+use imgcalc_client::status::{Status, refusal};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::BuildPhase;
@@ -44,12 +44,15 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     };
     let answer = plan.answer(&view.build);
     let is_running = matches!(source, Source::Running(_));
-    let mut value = serde_json::to_value(Status::new(&view, &plan, &answer, waits.as_deref(), is_running))?;
+    let group_warning = source.group_warning().await;
+    let mut status = Status::new(&view, &plan, &answer, waits.as_deref(), is_running);
+    status.group_warning = group_warning.as_deref();
+    let cost = status.headline.cost;
+    let mut value = serde_json::to_value(status)?;
     value["budgets"] = json!(budgets);
     let value = crate::show::aliases::added(value);
     arguments.output.print(&value, |_| {
         let (done, expected) = plan.counts();
-        let left = time_left(&view, &plan);
         let bytes = bytes_beside(&view, &plan);
         let mut facts = vec![("build", format!("{} ({})", view.id, view.phase))];
         if let Some(reason) = refusal(&view.phase) {
@@ -69,8 +72,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         facts.push(("dataset", dataset));
         let stages = progress::stage_words(&plan);
         facts.push(("tasks", format!("{done}/{expected} ({stages})")));
-        let used = format!("{} of worker time", units::duration(device_seconds(&view)));
-        facts.push(("used", used));
+        facts.extend(cost.facts());
+        facts.extend(plan.left_out(&view.build).map(|words| ("left out", words)));
         facts.extend(budgets::budget_facts(&budgets, None));
         if view.build.model.is_none() {
             facts.push(("read", units::bytes(bytes_read(&view) as f64)));
@@ -79,7 +82,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         if let (Some(batch), true) = (plan.findings.batch, view.build.scratch.batch_auto) {
             facts.push(("batch", format!("{batch} images per step, as measured")));
         }
-        if let (Some(left), true) = (left, view.phase == BuildPhase::Running) {
+        if let (Some(left), true) = (cost.seconds_left, view.phase == BuildPhase::Running) {
             facts.push(("time left", format!("about {}", units::time_left(left))));
         }
         if plan.has_learned_nothing(&view.build) {
@@ -88,7 +91,12 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         facts.extend(doubt(&answer).map(|doubt| ("doubtful", doubt)));
         let raises = view.build.versions.raises.iter();
         facts.extend(raises.map(|raise| ("upgraded", raise.to_string())));
-        facts.extend(warnings(&view).into_iter().map(|words| ("warning", words)));
+        facts.extend(
+            group_warning
+                .into_iter()
+                .chain(warnings(&view))
+                .map(|words| ("warning", words)),
+        );
         facts.extend(waits.map(|waits| ("waits for", waits)));
         let running = view.running.iter().map(progress::running_words);
         facts.extend(running.map(|words| ("running", words)));

@@ -159,7 +159,7 @@ async fn redo(
             let here = LocalCoordinator::open(&target.data_dir, &format!("imgcalc repair {id}")).await?;
             let build = id.clone();
             here.peer.maintain(Maintenance::Redo { build, tasks }).await?;
-            Ok(*here.run(id, workers, view.build.threads).await?)
+            Ok(*here.run(id, workers, view.build.worker_threads()).await?)
         }
     }
 }

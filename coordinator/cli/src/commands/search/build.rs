@@ -1,10 +1,9 @@
 //! `imgcalc build`: runs a whole build with an embedded coordinator, and workers on this machine or from pools. Shows
 //! live progress and prints the answer at the end.
 
-use crate::run::build::{BuildArgs, on_group, to_end};
+use crate::run::build::{BuildArgs, on_group, read_spec, to_end};
 use crate::run::pools::{self, Fleet};
 use crate::show::answer::AnswerArgs;
-use imgcalc_client::spec_file;
 use imgcalc_client::target::Target;
 use std::path::PathBuf;
 use tokio::task::block_in_place;
@@ -27,7 +26,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         Some(path) => {
             let target = &target.for_pools()?;
             let pools = pools::read(path)?;
-            let file = spec_file::read(&build.spec)?;
+            let file = read_spec(&build.spec, build.budget)?;
             let fleet = block_in_place(|| Fleet::prepare(&pools, &file.base, &[], &what, target))?;
             fleet
                 .serve(None, on_group(&file, build, None, None, Some(&pools), target))

@@ -13,6 +13,7 @@ use imgcalc_client::confirm::{Forecast, request};
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
 use imgcalc_data::dataset::NamedFormat;
+use imgcalc_planning::budget::Limit;
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::spec::{ConfirmSpec, Share};
 use imgcalc_program::note;
@@ -55,6 +56,9 @@ pub(crate) struct Args {
     /// Speed of the link to the storage in Gbit/s, for the same rate [default: 10].
     #[arg(long, value_name = "GBIT")]
     link_gbit: Option<f64>,
+    /// The most worker time or money for the whole build, including what it has spent [default: its present budget].
+    #[arg(long, value_name = "AMOUNT")]
+    budget: Option<Limit>,
     /// Number of local workers to start if no coordinator is running.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: u16,
@@ -104,7 +108,10 @@ async fn confirm(arguments: Args, target: &Target) -> anyhow::Result<()> {
         note!("confirming {}", lines.next().unwrap_or_default());
         lines.for_each(|line| note!("{line}"));
     }
-    let (amendment, how) = (Amendment::Confirm(request), HowArgs::waiting(arguments.workers));
+    let (amendment, how) = (
+        Amendment::Confirm(request),
+        HowArgs::waiting(arguments.workers).with_budget(arguments.budget),
+    );
     let after = amend(source, &before, &amendment, "confirm", &how, target).await?;
     let after = after.context("stopped waiting before the build ended")?;
     anyhow::ensure!(

@@ -1,8 +1,9 @@
-//! `imgcalc extend`: gives a search a larger budget, or lets more of its trials run concurrently.
+//! `imgcalc extend`: gives a build or its search a larger budget, or lets more of its trials run concurrently.
 
 use crate::run::amendment::{HowArgs, amend};
 use anyhow::bail;
 use imgcalc_client::target::Target;
+use imgcalc_planning::budget::Limit;
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::search::{Budget, Hours};
 
@@ -10,6 +11,9 @@ use imgcalc_planning::search::{Budget, Hours};
 pub(crate) struct Args {
     /// The build: its id, a prefix of its id, or its name.
     build: String,
+    /// The most worker time or money for the whole build, including what it has spent, such as 2h or 80USD.
+    #[arg(long, value_name = "AMOUNT", conflicts_with_all = ["trainings", "epochs", "wall_hours", "gpu_hours", "parallel"])]
+    budget: Option<Limit>,
     /// Maximum number of trials or nets that the search may start in total, including those already started.
     #[arg(long, value_name = "N")]
     trainings: Option<u32>,
@@ -39,17 +43,23 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         wall_hours: arguments.wall_hours,
         gpu_hours: arguments.gpu_hours,
     };
-    let amendment = match arguments.parallel {
-        Some(slots) => Amendment::Slots { slots, after: 0 },
-        None => Amendment::Budget(more),
+    let amendment = match (arguments.budget, arguments.parallel) {
+        (Some(limit), _) => Amendment::Grant(limit.into()),
+        (None, Some(slots)) => Amendment::Slots { slots, after: 0 },
+        (None, None) => Amendment::Budget(more),
     };
     if let Some(why) = before.build.unfit(&amendment) {
         bail!("{why}");
     }
+    if let Some((now, asked)) = before.build.limit().zip(arguments.budget)
+        && asked.amount < now.amount
+    {
+        bail!("build {id} already has a budget of {now}; ask for more");
+    }
     let now = before
         .build
         .search_budget()
-        .filter(|_| arguments.parallel.is_none());
+        .filter(|_| matches!(amendment, Amendment::Budget(_)));
     if let Some(now) =
         now.filter(|now| now.raised(more) == *now && !before.build.amendments.contains(&amendment))
     {

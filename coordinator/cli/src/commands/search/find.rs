@@ -1,6 +1,7 @@
-//! `imgcalc find`: from a folder of images to a confirmed recommendation. It imports the images, writes a spec for a design or a model,
-//! and builds that. Every step continues or is cheap when it is run again.
+//! `imgcalc find`: from a folder of images to a confirmed recommendation. It imports the images, writes a spec for a design, a joint
+//! search or a model, and builds that. Every step continues or is cheap when it is run again.
 
+mod budget;
 mod detector;
 mod duration;
 mod faster;
@@ -28,7 +29,10 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::files::avif;
 use imgcalc_data::import::{Survey, survey};
 use imgcalc_data::{Base, dataset, local_files};
-use imgcalc_planning::confirm::USUAL_SIDE;
+use imgcalc_planning::budget::Limit;
+use imgcalc_planning::confirm::{Goal, USUAL_SIDE};
+use imgcalc_planning::search::JointSearch;
+use imgcalc_planning::time_budget::TimeBudget;
 
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::{note, printable_path};
@@ -98,6 +102,17 @@ pub(crate) struct Args {
         default_value_if("faster", "true", "time")
     )]
     goal: Cost,
+    /// Find the best net and format within this time per image.
+    ///
+    /// Write 200us, or '0.25x jpeg' for a quarter of what --net takes on your files. One build searches formats, nets and
+    /// hyper-parameters, as far as --budget pays for them.
+    #[arg(long, value_name = "TIME", value_parser = units::parse_time, requires = "budget", conflicts_with_all = ["model", "faster", "goal"])]
+    time: Option<TimeBudget>,
+    /// Most worker time or money to spend, such as 30min or 50USD.
+    ///
+    /// Money needs pools with a price. The same command with a larger budget continues.
+    #[arg(long, value_name = "AMOUNT")]
+    budget: Option<Limit>,
     /// Pretrained weights, as for `imgcalc weights add`, or `none` [default: the net's ImageNet weights, if it has any].
     #[arg(long, value_name = "FILE")]
     weights: Option<String>,
@@ -166,6 +181,10 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let builds = async {
         let first = arguments.build(spec, target).await?;
         let Some(table) = table else { return Ok(first) };
+        arguments.budget = arguments
+            .budget
+            .map(|whole| budget::after(&first, whole))
+            .transpose()?;
         let spec = block_in_place(|| arguments.prepare_for_reference(&first, &table, data_dir))?;
         arguments.build(spec, target).await
     };
@@ -271,7 +290,9 @@ impl Args {
             }
         }
         let (workers, threads) = self.workers()?;
+        let joint = self.joint_search(found.boxes.is_some(), data_dir, &name);
         let mut recipe = Recipe {
+            joint,
             name,
             base: base.url().into(),
             net: net.in_spec(),
@@ -280,7 +301,7 @@ impl Args {
             epochs: self.epochs,
             only_trains,
             lose: self.lose,
-            goal: self.goal.goal(),
+            goal: joint.map_or(self.goal.goal(), |_| Goal::Time),
             workers,
             threads,
         };
@@ -288,10 +309,11 @@ impl Args {
         recipe.file(&expected(&found, size, 3))?;
         let channels = net.add(&base, self.weights.as_deref(), size, &mut recipe)?;
         let channels = channels.unwrap_or(if found.grey { 1 } else { 3 });
-        if self.site.is_here() {
+        // With --time, the budget says how long it takes.
+        if self.site.is_here() && self.time.is_none() {
             duration::say(&recipe, &net, &expected(&found, size, channels))?;
         }
-        if !only_trains && !avif::is_available() {
+        if !only_trains && joint.is_none() && !avif::is_available() {
             note!("AVIF will not be compared, because libavif is missing; `pip install pillow` brings it");
         }
         let split = if only_trains {
@@ -316,7 +338,26 @@ impl Args {
             has_avif: avif::is_available(),
             ..manifest.into()
         };
-        save(data_dir, &recipe.name, &recipe.text(&facts))
+        save(data_dir, self.budget, &recipe.name, &recipe.text(&facts))
+    }
+
+    /// The search for `--time`, and for a faster detector, which gains little without another backbone.
+    fn joint_search(&self, has_boxes: bool, data_dir: &Path, name: &str) -> Option<JointSearch> {
+        // Before version 0.5.0, that was a design. It continues under its name.
+        let has_design = || {
+            let saved = spec_file::read(&spec_path(data_dir, name)).map(|file| file.spec);
+            saved.is_ok_and(|spec| {
+                spec.search.joint.is_none()
+                    && spec
+                        .confirm
+                        .is_some_and(|request| request.goal == Some(Goal::Time))
+            })
+        };
+        let is_for_detector = has_boxes && self.goal.goal() == Goal::Time && !self.speed.faster;
+        (self.time.is_some() || is_for_detector && !has_design()).then(|| JointSearch {
+            time: self.time,
+            ..JointSearch::default()
+        })
     }
 
     fn base(&self, data_dir: &Path) -> anyhow::Result<Base> {
@@ -359,7 +400,9 @@ impl Args {
         let cores = cores();
         let has_gpu = !hardware_class(1, 1)?.starts_with("cpu-");
         let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });
-        Ok((workers, (2 * cores / workers).clamp(1, cores)))
+        // Workers that compete for cores would take longer than their timings say, and spend a budget faster.
+        let threads_per_core = if self.budget.is_some() { 1 } else { 2 };
+        Ok((workers, (threads_per_core * cores / workers).clamp(1, cores)))
     }
 }
 
@@ -368,12 +411,16 @@ fn cores() -> u16 {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16)
 }
 
+fn spec_path(data_dir: &Path, name: &str) -> PathBuf {
+    data_dir.join("specs").join(format!("{name}.toml"))
+}
+
 /// Writes a spec to the data directory, and returns its path.
-fn save(data_dir: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
-    let spec = data_dir.join("specs").join(format!("{name}.toml"));
+fn save(data_dir: &Path, budget: Option<Limit>, name: &str, text: &str) -> anyhow::Result<PathBuf> {
+    let spec = spec_path(data_dir, name);
     std::fs::create_dir_all(data_dir.join("specs"))
         .with_context(|| format!("cannot create {}", printable_path(&spec)))?;
-    local_files::write_keeping(&spec, text.as_bytes())?;
+    local_files::write_keeping(&spec, budget::in_spec(text, budget).as_bytes())?;
     note!("spec: {}; it has all settings of this run", printable_path(&spec));
     Ok(spec)
 }

@@ -1,18 +1,22 @@
 //! `imgcalc plan`: shows what a build would do and cost.
 
+use crate::run::worker_program::time_net;
 use crate::show::budgets;
-use crate::show::output::{self, Output};
-use imgcalc_client::dry_run::dry_run;
+use crate::show::output::{self, Exit, Output};
+use imgcalc_client::dry_run::{Rates, dry_run, highest_price};
 use imgcalc_client::source::Source;
 use imgcalc_client::spec_file::{self};
 use imgcalc_client::submit::pool_size;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::parse_size;
 use imgcalc_coordinator::view::{BuildView, Overview};
+use imgcalc_planning::build::Build;
 use imgcalc_program::note;
 use imgcalc_shared::format::Size;
 use serde_json::json;
 use std::path::PathBuf;
+use std::process::Stdio;
+use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -38,11 +42,29 @@ pub(crate) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
     let budgets = budgets::budgets(&overview.pools);
     let pool = pool_size(&overview).max(file.spec.workers.count.into());
     let earlier = earlier.map(|view| (view.plan(), view));
+    let timing = |build: &Build| {
+        // Without the dataset, the number of images is unknown.
+        if arguments.size.is_some() {
+            return Ok(None);
+        }
+        match block_in_place(|| time_net(Stdio::piped(), build)) {
+            Err(error) if !error.is::<Exit>() => {
+                note!("the net cannot be timed on this machine: {error:#}");
+                Ok(None)
+            }
+            timed => timed.map(Some),
+        }
+    };
+    let rates = Rates {
+        price: highest_price(&overview.pools),
+        timing: &timing,
+    };
     let mut found = dry_run(
         &file,
         arguments.size,
         Some(arguments.workers.map_or(pool, usize::from)),
         earlier.as_ref().map(|(plan, view)| (plan, view)),
+        rates,
         &|| false,
     )?;
     found

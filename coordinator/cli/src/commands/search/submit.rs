@@ -1,12 +1,13 @@
 //! `imgcalc submit`: submits a build to a group of coordinators and their workers.
 
+use crate::run::build::{note_kept_budget, read_spec};
 use crate::show::answer::AnswerArgs;
 use crate::show::watch::watched;
 use imgcalc_client::recorded::{self};
 use imgcalc_client::source::Source;
-use imgcalc_client::spec_file::{self};
 use imgcalc_client::submit::submit;
 use imgcalc_client::target::Target;
+use imgcalc_planning::budget::Limit;
 use imgcalc_program::note;
 use std::path::PathBuf;
 
@@ -17,6 +18,9 @@ pub(crate) struct Args {
     /// Priority of the build; builds with higher priority get workers first.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     priority: i32,
+    /// The most worker time or money that the build may spend, such as 30min, 400h or 50USD [default: as in the spec].
+    #[arg(long, value_name = "AMOUNT")]
+    budget: Option<Limit>,
     /// Hardware class to profile on [default: the one in the spec, or else that of the recorded profile, or else
     /// the commonest of the workers and pools]. A build waits for a class that is named.
     #[arg(long)]
@@ -35,7 +39,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if !arguments.wait {
         arguments.answer.refuse_report_without_wait()?;
     }
-    let file = spec_file::read(&arguments.spec)?;
+    let file = read_spec(&arguments.spec, arguments.budget)?;
     let group = target.group().await?;
     let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
     let (id, known) = submit(
@@ -50,6 +54,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     .await?;
     if known {
         note!("build {id} already exists; it will continue unless it has ended");
+        note_kept_budget(&file, &Source::Running(group.clone()).view(&id).await?.build);
     } else {
         note!("submitted build {id}");
     }

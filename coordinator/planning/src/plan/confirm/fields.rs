@@ -1,40 +1,24 @@
 //! The formats and the ordinary files that the confirmation of a build chooses from.
 
 use super::{Confirming, Pending, all};
+use crate::confirm::Goal;
 use crate::confirm::curve::line;
-use crate::confirm::field::{Candidate, Field, Ranking, Set, ordinary_files};
+use crate::confirm::field::{Candidate, Field, Ranking, Set};
 use crate::design::Estimate;
+use crate::embedding::ranked_for_bytes;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Encoding, Files, ImageBytes, Input, Outcome, SizesTask, Storage, Task};
 
-/// Number of images on which all ordinary files are measured, to put them in order.
-const ORDERING_IMAGES: u32 = 128;
 /// Maximum size of the pixels that are in memory while bytes are counted.
 const PIXEL_BYTES_MAX: usize = 256 << 20;
 /// Reading and decoding matter from this share of a format's inference time.
 const ACCESS_SHARE: f64 = 0.1;
 /// Candidates whose estimate is this much further below the best one than the allowed loss are not tried.
 pub(super) const HOPELESS: f64 = 0.1;
-/// The same for the scores of a shared net, which are far closer to the truth than predictions.
-const HOPELESS_SCORED: f64 = 0.03;
 
 impl<'a> Confirming<'_, 'a> {
-    /// The ladder of formats, by the estimates that the build had when the confirmation was requested.
-    pub(super) fn field_of_formats(&self) -> Result<Field, Pending> {
-        let slack = if self.draft.build.design.is_some() {
-            HOPELESS_SCORED
-        } else {
-            HOPELESS
-        };
-        Ok(Field::ladder(
-            self.estimated_formats()?,
-            self.ranking(),
-            self.request.lose + slack,
-        ))
-    }
-
     pub(super) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         let next_round = self.draft.confirmed_before.ok_or(Pending::Waits)?;
@@ -52,11 +36,18 @@ impl<'a> Confirming<'_, 'a> {
             let estimate = measured.or_else(|| Some(model.as_ref()?.predict(format).accuracy));
             Some((self.candidate(format)?, estimate))
         };
-        // Without any training, only the walk says which formats are worth trying.
+        // Without any training, only the embedding says which formats are worth trying.
         if let Some(walk) = &findings.embedding
             && trained.is_empty()
             && build.search_rules() >= Release::V0_3
         {
+            if self.request.goal == Goal::Bytes && build.search_rules() >= Release::V0_5 {
+                let mut answers =
+                    Vec::from_iter(ranked_for_bytes(&walk.to_densest).iter().filter_map(estimated));
+                // A format answers some budget only if it is smaller than all better ones.
+                answers.dedup_by(|(worse, _), (better, _)| worse.bytes >= better.bytes);
+                return Ok(answers);
+            }
             return Ok(walk
                 .steps
                 .iter()
@@ -68,7 +59,10 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// What a design has scored: either formats or files.
-    fn scored(&self, is_wanted: impl Fn(Storage) -> bool) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
+    pub(super) fn scored(
+        &self,
+        is_wanted: impl Fn(Storage) -> bool,
+    ) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
         self.draft.confirmed_before.ok_or(Pending::Waits)?;
         let estimated = |one: &Estimate| {
             let (bytes, confidence) = (one.scores.bytes, Some(one.scores.confidence));
@@ -109,20 +103,6 @@ impl<'a> Confirming<'_, 'a> {
         named.sort_by(|a, b| ranking.order(b, a));
         named.dedup();
         named.into_iter().map(|candidate| candidate.storage).collect()
-    }
-
-    /// JPEG and WebP files of all sizes that the net can be trained on.
-    pub(super) fn field_of_files(&mut self) -> Result<Field, Pending> {
-        let reference = self.draft.build.reference();
-        if self.draft.build.design.is_some() {
-            let scored = self.scored(|name| name.format().is_none() && name != Storage::Files(reference))?;
-            return Ok(Field::ladder(
-                scored,
-                self.ranking(),
-                self.request.lose + HOPELESS_SCORED,
-            ));
-        }
-        self.measured_files(ordinary_files(), ORDERING_IMAGES)
     }
 
     /// Those of these files that the net takes, with their bytes on this many images. There is one list for each size.
@@ -191,7 +171,7 @@ impl<'a> Confirming<'_, 'a> {
         ))
     }
 
-    fn ranking(&self) -> Ranking {
+    pub(super) fn ranking(&self) -> Ranking {
         Ranking {
             goal: self.request.goal,
             access_matters: self.access_share() >= ACCESS_SHARE,

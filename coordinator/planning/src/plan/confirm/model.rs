@@ -1,11 +1,11 @@
 //! The confirmation of a model: the same ladders and tests, with a run of the model in place of every training.
 
-mod buckets;
 mod choice;
 mod classes;
 mod faster;
 mod finalists;
 mod measure;
+mod released;
 mod rounds;
 mod runs;
 mod silence;
@@ -58,9 +58,13 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         return Ok(());
     }
     if let Some(settings) = &setup.faster {
-        return faster::plan(&mut runner, settings);
+        return if settings.is_measured {
+            faster::plan(&mut runner, settings)
+        } else {
+            released::faster::plan(&mut runner, settings)
+        };
     }
-    let mut choice = Choice::make(&mut runner)?;
+    let mut choice = Choice::within_budget(&mut runner)?;
     runner.confirming.ahead = Default::default();
 
     let finalists = [&choice.finalists.formats[..], &choice.finalists.files].concat();
@@ -69,7 +73,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         &finalists,
         setup.first_tested..setup.first_tested.saturating_add(request.images.total()),
     );
-    let other_margins = choice.other_margins(&mut runner)?;
+    let other_margins = choice.paid_margins(&mut runner)?;
     let tested = tested?;
     let choosing = all(finalists.iter().map(|&name| choice::as_stored(&mut runner, name)))?;
     let storages = [&[Storage::Files(Files::Source)], &finalists[..]].concat();
@@ -108,10 +112,12 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         choosing: &choosing,
         tested: &tested,
     };
-    if request.proves_repairs() {
+    let verdicts = if request.proves_repairs() {
         order.sort_by_cached_key(|&finalist| trial.is_weak(finalist));
-    }
-    let verdicts = trial.test(&order);
+        trial.test(&order)
+    } else {
+        released::verdicts(&trial)
+    };
     let found = confirming.decide(&reference, &sides, &[order], &bytes, times, |name| {
         let place = finalists.iter().position(|finalist| *finalist == name);
         OfModel {

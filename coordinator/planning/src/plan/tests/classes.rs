@@ -1,23 +1,23 @@
 //! A build that loses its hardware class at any moment ends on another, and trains nothing again.
 
 use super::super::testing::{after_a_minute, build, ended, outcome, over_nets, run};
-use super::super::{Plan, Planned, Readiness, Stage, plan};
+use super::super::{Ended, Plan, Planned, Readiness, Stage, plan};
 use super::model::resolved;
 use crate::build::{Amendment, Build};
 use crate::search::NetAlgorithm;
-use imgcalc_shared::task::{FasterStep, ModelStep, ModelTask, Outcome, Task};
+use imgcalc_shared::task::{FasterStep, ModelStep, ModelTask, Outcome, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
 const OTHER: &str = "cpu-other";
 
-/// On the other class, what was fast is slow, and students learn at a third of the speed.
+/// On any other class, what was fast is slow, and students learn at a third of the speed.
 fn made_up(task: &Task) -> Option<Outcome> {
     let mut found = if matches!(task, Task::Model(_)) {
         super::faster::made_up(task)?
     } else {
         outcome(task)
     };
-    match (task.hardware() == Some(OTHER), &mut found) {
+    match (task.hardware().is_some_and(|class| class != "cpu"), &mut found) {
         (true, Outcome::ProfileExecute(profile)) => {
             profile.batch.median_us = 1e4 / profile.batch.median_us;
             profile.batch.p95_us = profile.batch.median_us;
@@ -152,4 +152,94 @@ fn students_keep_their_epochs_and_the_result_is_timed_on_one_class() {
         assert_eq!(classes(&plan, is_result), [OTHER].into());
         assert_eq!(plan.findings.faster.unwrap().hardware, OTHER);
     }
+}
+
+/// Runs the build to its end. Returns its plan, and the tasks that this took.
+fn finish(build: &Build, results: &mut BTreeMap<TaskId, Ended>, fails: bool) -> (Plan, Vec<Planned>) {
+    let mut ran = Vec::new();
+    loop {
+        let derived = plan(build, results);
+        if derived.complete {
+            return (derived, ran);
+        }
+        let ready = Vec::from_iter(
+            derived
+                .tasks
+                .into_iter()
+                .filter(|planned| planned.status == Readiness::Ready),
+        );
+        assert!(!ready.is_empty());
+        for planned in ready {
+            let outcome = made_up(&planned.task).filter(|_| !fails);
+            results.insert(
+                planned.id,
+                after_a_minute(&build.id(), results.len() as u64, outcome),
+            );
+            ran.push(planned);
+        }
+    }
+}
+
+#[test]
+fn times_are_measured_again_on_the_same_class_and_nothing_else_runs() {
+    for mut build in [
+        build(),
+        over_nets(NetAlgorithm::Random {}),
+        super::design::confirmed(),
+        resolved("[faster]\nplain = [[4, 4]]", 1600, &["x"]).unwrap(),
+    ] {
+        let mut results = BTreeMap::new();
+        let before = finish(&build, &mut results, false).0.answer(&build);
+        for stamp in [1, 2] {
+            assert!(build.amend(&Amendment::retiming("cpu", stamp, false)));
+            let (derived, ran) = finish(&build, &mut results, false);
+            assert!(!ran.is_empty() && ran.iter().all(|planned| planned.class() == Some("cpu")));
+            let after = derived.answer(&build);
+            assert_eq!((&after.chain, &after.missing), (&before.chain, &before.missing));
+            assert!(!format!("{after:?}").contains("cpu#"));
+            if build.model.is_none() {
+                assert_ne!(after.candidates[0].time_us, before.candidates[0].time_us);
+            }
+            if let Some((after, before)) = after.nets.zip(before.nets.as_ref()) {
+                assert_eq!(after.best, before.best);
+                assert_ne!(after.candidates[0].time_us, before.candidates[0].time_us);
+            }
+        }
+        if let Some(mut request) = build.confirm.clone() {
+            request.cores += 1;
+            request.hardware = "cpu".into();
+            build.amend(&Amendment::Confirm(request));
+            assert_eq!(build.confirming_class(), "cpu#2");
+        }
+    }
+}
+
+#[test]
+fn the_earlier_times_stay_if_the_new_ones_fail() {
+    let mut build = build();
+    let mut results = BTreeMap::new();
+    let before = finish(&build, &mut results, false).0.answer(&build);
+    build.amend(&Amendment::retiming(OTHER, 1, false));
+    let after = finish(&build, &mut results, true).0.answer(&build);
+    assert_eq!(
+        (after.hardware, after.candidates),
+        (before.hardware, before.candidates)
+    );
+    assert_eq!(after.missing, ["the new times on cpu-other"]);
+}
+
+#[test]
+fn new_times_can_lift_a_refusal() {
+    let mut build = build();
+    let mut results = BTreeMap::new();
+    finish(&build, &mut results, false);
+    for ended in results.values_mut() {
+        if let Some(Outcome::ProfileExecute(profile)) = &mut ended.outcome {
+            profile.batch.median_us = 1e7;
+        }
+    }
+    build.times = vec!["500ms".parse().unwrap()];
+    assert!(plan(&build, &results).refused.is_some());
+    build.amend(&Amendment::retiming("cpu", 1, true));
+    assert_eq!(finish(&build, &mut results, false).0.refused, None);
 }

@@ -26,14 +26,7 @@ fn build(spec: &str) -> Build {
 
 /// As version 0.4 stored it.
 fn released(mut build: Build) -> Build {
-    build
-        .confirm
-        .as_mut()
-        .unwrap()
-        .terms
-        .as_mut()
-        .unwrap()
-        .proves_repairs = false;
+    build.confirm.as_mut().unwrap().terms.as_mut().unwrap().rules = None;
     build.limit_rules(Release::V0_4.ledger_format());
     build
 }

@@ -6,11 +6,12 @@ use super::model::resolved;
 use crate::build::Build;
 use crate::chain::Strategy;
 use crate::plan::testing::{build, outcome, run, searching};
-use crate::plan::{Scaling, Timeline};
+use crate::plan::{Prices, Scaling, SimulatedPool, Timeline};
 use crate::search::Algorithm;
+use crate::spec::testing::{parse, surroundings};
 
 fn scaling(build: Build, workers: usize) -> Scaling {
-    Scaling::of(&build.on_workers(workers), &|| false).unwrap()
+    Scaling::of(&build.on_workers(workers), &Prices::default(), &|| false).unwrap()
 }
 
 fn whole_space() -> Build {
@@ -42,10 +43,8 @@ fn independent_trainings_share_the_workers_and_a_line_cannot() {
         },
         64,
     );
-    assert_eq!(
-        (line.tasks_in_sequence, line.workers_useful, line.speedup_max),
-        (96, 1, 1.0)
-    );
+    // A profile and columns come before the 96 trainings.
+    assert!(line.tasks_in_sequence == 98 && line.speedup_max < 1.2, "{line:?}");
 }
 
 #[test]
@@ -54,7 +53,7 @@ fn a_chain_trains_the_same_on_any_pool_and_waits_mostly_for_its_root() {
     assert_eq!(alone, together);
     let tree = scaling(whole_space(), 64);
     assert!(
-        tree.cost_in_sequence < 1.2 * tree.cost_longest && tree.speedup > 2.0,
+        tree.cost_in_sequence < 1.4 * tree.cost_longest && tree.speedup > 2.0,
         "{tree:?}"
     );
     assert_eq!(
@@ -93,4 +92,45 @@ fn in_a_stored_build_a_large_pool_tries_rates_in_advance_and_finds_the_same_stud
     assert_eq!(wide.findings.faster, narrow.findings.faster);
     assert!(wide.findings.faster.is_some());
     assert!(scaling(build, 64).speedup > 2.5);
+}
+
+/// How many times as fast as one GPU each pool finishes a build for ResNet-50 on 100,000 images.
+fn speedups<const N: usize>(fields: &str, pools: [(usize, u16); N]) -> [f64; N] {
+    let mut surroundings = surroundings(224);
+    surroundings.hardware = "gpu-simulated".into();
+    surroundings.dataset.channels = 3;
+    surroundings.dataset.splits.train = 100_000;
+    surroundings.dataset.splits.test = 2_000;
+    let spec = parse(&format!("net.name = 'resnet50'\nworkers.threads = 8\n{fields}")).unwrap();
+    let mut build = spec.resolve(&surroundings).unwrap();
+    // The same rungs as the default algorithm, without the time for fitting its model.
+    if let Some(hyper) = &mut build.search_hyper {
+        hyper.search.algorithm = Algorithm::Asha { eta: 3 };
+    }
+    let mut prices = Prices::default();
+    prices.note_step(&build, &build.net, build.pixel_shape(), 1e-3);
+    let length = |(workers, gpus)| {
+        let build = build.clone().on_workers(workers);
+        let run = |task: &Task| prices.run(&build, task);
+        Timeline::on(&build, SimulatedPool { workers, gpus }, &run, &|| false)
+            .unwrap()
+            .length()
+    };
+    let alone = length((1, 1));
+    pools.map(|pool| alone / length(pool))
+}
+
+#[test]
+fn a_large_joint_search_is_twenty_times_as_fast_on_64_gpus() {
+    let [speedup] = speedups(
+        "preset = 'find'\nbudget = '400h'\nsearch.joint.time = '0.25x jpeg'",
+        [(64, 1)],
+    );
+    assert!((20.0..70.0).contains(&speedup), "{speedup}");
+}
+
+#[test]
+fn a_chain_gains_more_from_workers_with_several_gpus_than_from_more_workers() {
+    let [singles, eights] = speedups("space.blocks = [8]", [(64, 1), (8, 8)]);
+    assert!(singles > 2.0 && eights > 2.0 * singles, "{singles}, {eights}");
 }

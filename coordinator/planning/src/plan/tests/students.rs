@@ -76,7 +76,6 @@ fn request(is_labelled: bool) -> Confirm {
         ..testing::confirmation(&testing::build())
     };
     request.terms.as_mut().unwrap().counts_changes = !is_labelled;
-    request.terms.as_mut().unwrap().proves_repairs = true;
     request
 }
 

@@ -135,7 +135,7 @@ fn bad_spaces_are_refused_with_field_and_remedy() {
             "[\"resnet_like\", \"mobile_like\"]",
             "[]",
             "names = []",
-            "or both",
+            "one or more",
         ),
         ("\"mobile_like\"", "\"resnet_like\"", "names", "each once"),
         (

@@ -1,5 +1,6 @@
 //! Checks that the net predicts what the dataset records, and that a detector is used only where it works.
 
+use crate::search::NetName;
 use crate::spec::{Method, Spec};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::field::{FieldError, ensure};
@@ -35,9 +36,9 @@ pub(super) fn check(spec: &Spec, recorded: Truth) -> Result<(), FieldError> {
     }
     let allowed = "it measures a classifier, so it does not work for a detector; use \"chain\"";
     ensure(
-        spec.method != Method::Embedding,
+        !matches!(spec.method, Method::Embedding | Method::EmbeddingAndChain),
         "method",
-        "\"embedding\"",
+        format!("{:?}", spec.method.name()),
         allowed,
     )?;
     let allowed = "a detector is always measured by its mAP";
@@ -47,8 +48,18 @@ pub(super) fn check(spec: &Spec, recorded: Truth) -> Result<(), FieldError> {
         "\"balanced_accuracy\"",
         allowed,
     )?;
-    let allowed = "a search over nets supports only classifiers; leave this table out for a detector";
-    ensure(spec.search.nets.is_none(), "search.nets", "a table", allowed)?;
+    if let Some(search) = &spec.search.nets {
+        let allowed = "the backbone of a detector must be a small_resnet; write [\"small_resnet\"]";
+        let are_backbones = search.space.names == [NetName::SmallResnet];
+        ensure(are_backbones, "search.nets.space.names", "[…]", allowed)?;
+        let allowed = "it scores untrained classifiers; for a detector, use `random`, or `proxies` by `flops` or `parameters`";
+        ensure(
+            !search.algorithm.needs_proxies(),
+            "search.nets.algorithm",
+            search.algorithm,
+            allowed,
+        )?;
+    }
     let mut searched = spec
         .search
         .hyper

@@ -363,7 +363,7 @@ fn weights_in_the_base_must_fit_the_net_and_its_channels() {
 fn the_preset_gives_the_build_of_find_and_written_fields_win() {
     let surroundings = surroundings(32);
     let build = |text: &str| spec(text).resolve(&surroundings).unwrap();
-    let tables = crate::spec::preset::find(&spec("").net, None, None, None, &surroundings.dataset);
+    let tables = crate::spec::preset::find(&spec("").net, None, None, None, None, &surroundings.dataset);
     let written = build(&format!("method = 'design'\n{tables}"));
     assert_eq!(build("preset = 'find'"), written);
     let own = build("preset = 'find'\n[training]\nepochs = 2\nlabel_smoothing = 0").scratch;

@@ -51,6 +51,7 @@ fn candidate(id: u32) -> NetCandidate {
     });
     let size = f64::from(1 + id * 7 % 12);
     NetCandidate {
+        format: None,
         point: Point([("name".into(), Value::Text("<resnet> & co".into()))].into()),
         net: Net::ResnetLike {
             stem: 16,

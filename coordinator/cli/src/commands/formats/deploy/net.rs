@@ -33,6 +33,8 @@ impl Args {
             .is_some_and(Confirmation::has_two_recipes);
         if has_two_recipes && self.files == Some(view.build.reference()) {
             note!("deploying the reference, which has the spec's own net and settings");
+        } else if let Some(recipes) = answer.recipes.as_ref().filter(|_| view.build.joint.is_some()) {
+            note!("the search has chosen {}", recipe::described_joint(&recipes.used));
         } else if let Some(recipes) = &answer.recipes {
             note!("deploying {}", recipe::described(&recipes.used));
         }
@@ -75,6 +77,7 @@ impl Args {
                 .format()
                 .context("the confirmation names no format")?;
             match found.winner {
+                _ if found.is_within_time() => note!("{}", lead.headline),
                 Winner::Format => note!("{}", lead.headline),
                 _ => note!(
                     "warning: deploying {format}, although the confirmation does not recommend it. {}",
@@ -85,7 +88,12 @@ impl Args {
                 .iter()
                 .filter(|&warning| Some(warning) != wrong_reference.as_ref())
                 .for_each(|warning| note!("warning: {warning}"));
-            return Ok((Storage::Format(format), answer.confirmation));
+            let storage = if found.is_within_time() {
+                found.used().name
+            } else {
+                Storage::Format(format)
+            };
+            return Ok((storage, answer.confirmation));
         }
         let confirmed_query = self.limits.confirmed_query(&answer)?;
         if let Some(format) = answer
@@ -93,12 +101,21 @@ impl Args {
             .as_ref()
             .and_then(|found| finalist_within(found, confirmed_query))
         {
-            note!("{format} is within the limits, and its confirmation holds");
+            let holds = if view.build.joint.is_some() {
+                ""
+            } else {
+                ", and its confirmation holds"
+            };
+            note!("{format} is within the limits{holds}");
             return Ok((Storage::Format(format), answer.confirmation));
         }
         ensure!(
             plan.complete || answer.recipes.is_some() || !view.build.compares_recipes(),
             "the search of build {id} has not chosen a net yet; let it end, or name a format with --format"
+        );
+        ensure!(
+            view.build.joint.is_none(),
+            "build {id} has no tested package within these limits; leave them out for its answer, or run `imgcalc find` with another --time"
         );
         if let Some(warning) = speedup::about_unpacked_baseline(&answer)
             && self.limits.time.is_some_and(|time| time.needs_jpeg())

@@ -2,11 +2,11 @@
 
 use super::{Args, PATIENCE, import, save};
 use crate::run::weights::name_of;
-use imgcalc_client::confirm::model_seconds;
 use imgcalc_client::{spec_file, units};
 use imgcalc_data::Base;
 use imgcalc_data::files::avif;
 use imgcalc_data::import::{Imported, Options, is_about_fit, preview};
+use imgcalc_planning::plan::{Forecast, Prices};
 use imgcalc_planning::spec::match_labels;
 use imgcalc_planning::spec::preset::NO_AVIF;
 use imgcalc_program::{note, printable};
@@ -91,14 +91,11 @@ impl Args {
             note!("labels from the table: {}", faster.labels.len());
         }
         if !self.site.is_here() {
-            return save(data_dir, &build.name, &text);
+            return save(data_dir, self.budget, &build.name, &text);
         }
-        let seconds = build
-            .confirm
-            .iter()
-            .map(|request| model_seconds(&build, request, facts.seconds))
-            .sum::<f64>()
-            / f64::from(cores);
+        let threads = f64::from(build.threads);
+        let forecast = Forecast::before(&build, Prices::of_model(facts.seconds / threads));
+        let seconds = forecast.total_seconds() * threads / f64::from(cores);
         note!(
             "a first run takes about {} on this machine's cores. After Ctrl-C, the same command continues",
             units::time_left(seconds)
@@ -113,7 +110,7 @@ impl Args {
                 4.0 / self.lose
             );
         }
-        save(data_dir, &build.name, &text)
+        save(data_dir, self.budget, &build.name, &text)
     }
 
     /// The options of an import, without a name.

@@ -8,6 +8,7 @@ use imgcalc_cluster::quoted;
 use imgcalc_cluster::scale::{PoolSpec, PoolsFile};
 use imgcalc_coordinator::view::Overview;
 use imgcalc_data::Base;
+use imgcalc_planning::build::class_threads;
 use imgcalc_program::{arguments, note, printable};
 use imgcalc_shared::profile::commonest_class;
 use std::collections::BTreeSet;
@@ -50,7 +51,7 @@ impl Site {
         }
     }
 
-    /// The threads of a worker elsewhere. They are part of a build's id, which must not depend on the client's machine.
+    /// The threads of a worker elsewhere, for the trainings of a new build.
     pub(super) fn threads(&self) -> Option<u16> {
         let threads = match self {
             Site::Here => None,
@@ -111,31 +112,13 @@ impl Args {
         })?;
         offers.retain(|offer| offer.base.as_ref().is_none_or(|own| *own == base));
         let classes: Vec<&str> = offers.iter().filter_map(|offer| offer.class.as_deref()).collect();
-        // The threads are part of the spec, which must not change with the workers that happen to be there.
-        ensure!(
-            classes
-                .windows(2)
-                .all(|two| threads_of(two[0]) == threads_of(two[1]))
-                || self.hardware.is_some()
-                || self.spec_only,
-            "the workers differ in their threads: {}; choose a class with --hardware",
-            printable(
-                classes
-                    .iter()
-                    .copied()
-                    .collect::<BTreeSet<_>>()
-                    .into_iter()
-                    .collect::<Vec<_>>()
-                    .join(", ")
-            )
-        );
         let class = self
             .hardware
             .clone()
             .or(commonest_class(classes).map(String::from));
         let threads = class
             .as_deref()
-            .and_then(threads_of)
+            .and_then(class_threads)
             .or(offers.iter().find_map(|offer| offer.threads));
         note!("using {}, with the base {}", target.place(), printable(&base));
         if self.workers.is_some() {
@@ -228,15 +211,9 @@ fn choose_base(named: Option<&str>, offers: &[Offer]) -> anyhow::Result<String> 
     }
 }
 
-/// A hardware class ends with its threads, and then with its devices if it has several.
-fn threads_of(class: &str) -> Option<u16> {
-    class.rsplit_once("-t")?.1.split('-').next()?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_shared::profile::{hardware_class, hardware_class_devices, hardware_class_gpu};
 
     #[test]
     fn the_base_is_one_that_workers_accept_and_is_never_guessed() {
@@ -262,12 +239,5 @@ mod tests {
                 "{named:?} {bases:?}"
             );
         }
-    }
-
-    #[test]
-    fn a_class_tells_its_threads() {
-        let class = hardware_class_gpu("Tesla T4", 40, &hardware_class("", 12));
-        assert_eq!(threads_of(&class), Some(12));
-        assert_eq!(threads_of(&hardware_class_devices(class, 2)), Some(12));
     }
 }

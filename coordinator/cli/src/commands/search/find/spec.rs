@@ -2,6 +2,7 @@
 
 use imgcalc_client::spec_file::{self, SpecFile};
 use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::search::JointSearch;
 use imgcalc_planning::spec::{DatasetFacts, net_table, preset};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::training::Net;
@@ -22,6 +23,8 @@ pub(super) struct Recipe {
     pub(super) epochs: Option<u32>,
     /// Whether the build only trains the net, which then becomes a model.
     pub(super) only_trains: bool,
+    /// The joint search that takes the place of a design.
+    pub(super) joint: Option<JointSearch>,
     pub(super) lose: f64,
     pub(super) goal: Goal,
     pub(super) workers: u16,
@@ -32,12 +35,19 @@ impl Recipe {
     pub(super) fn text(&self, dataset: &DatasetFacts) -> String {
         let name = &self.name;
         let weights = self.weights.as_deref();
-        let preset = preset::find(&self.net, weights, self.script_rate, self.epochs, dataset);
+        let preset = preset::find(
+            &self.net,
+            weights,
+            self.script_rate,
+            self.epochs,
+            self.joint,
+            dataset,
+        );
         let (method, tables) = if self.only_trains {
             ("chain", one_training(&preset, dataset.size))
         } else {
             (
-                "design",
+                if self.joint.is_some() { "chain" } else { "design" },
                 format!("{preset}lose = {:?}\nfor = \"{}\"\n", self.lose, self.goal.name()),
             )
         };

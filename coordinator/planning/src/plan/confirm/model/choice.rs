@@ -2,6 +2,8 @@
 //!
 //! Candidates are ranked and compared while all store what a format does. Whether files qualify is decided as they will be stored.
 
+mod cut;
+
 use super::runs::{Run, Runner};
 use crate::confirm::Goal;
 use crate::confirm::curve::{filled, rising};

@@ -5,23 +5,23 @@ use imgcalc_shared::format::Format;
 use std::ops::Range;
 
 use imgcalc_shared::profile::class_has_gpu;
-use imgcalc_shared::task::{
-    BatchTimes, CascadeStep, Conditions, FasterStep, LastStep, ModelStep, Outcome, StepCost, StepTime,
-};
+use imgcalc_shared::task::{CascadeStep, Conditions, FasterStep, LastStep, ModelStep, Outcome, StepCost};
 
 use super::super::{Pending, all, both};
+use super::measure::measure;
+use super::rounds;
 use super::runs::{Run, Runner};
 use super::speedup::{self, Steps};
 use super::students::{self, Trials, flat, optional};
-use super::{buckets, rounds};
 use crate::confirm::cascade::WORTHWHILE;
 use crate::confirm::faster::price::Usage;
+use crate::confirm::faster::sample::Path;
 use crate::confirm::faster::{Faster, TriedVariant};
 use crate::confirm::model::Effect;
 
 /// Maximum numbers of images on which the model is calibrated, steps are timed, and formats are screened.
 const CALIBRATED: u32 = 64;
-const TIMED: u32 = 32;
+pub(super) const TIMED: u32 = 32;
 const SCREENED: u32 = 512;
 /// Those of converted files.
 pub(super) const FACTORS: [u16; 3] = [6, 14, 32];
@@ -33,121 +33,153 @@ const LOST_IMAGES_MIN: f64 = 8.0;
 const HOPELESS: f64 = 3.0;
 
 pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<(), Pending> {
-    let setup = runner.setup;
-    let request = runner.confirming.request;
-    let chosen = setup.first_tested.saturating_sub(request.search_images.total())..setup.first_tested;
+    let chosen = images_for_choosing(runner);
     let mut left_out = Vec::new();
     let trials = if faster.students.is_empty() {
         Ok(Trials::default())
-    } else if faster.is_measured {
+    } else {
         rounds::search(runner, faster, &chosen)
-    } else {
-        buckets::search(runner, faster)
     };
-    let variants = variants(runner, faster, &chosen, &mut left_out);
-    let converts = !faster.students.is_empty()
-        && setup.model.has_probabilities()
-        && request.lose * f64::from(request.images.total()) >= LOST_IMAGES_MIN
-        && (!faster.is_measured || trials.as_ref().is_ok_and(|own| !own.hardly_decode));
-    let format = if converts {
-        screen(runner, &chosen)
-    } else {
-        flat(setup, setup.block, FACTORS[0])
+    // ONNX Runtime has no convolution in int8 for a GPU.
+    let is_for_gpu = class_has_gpu(&runner.confirming.request.hardware);
+    let lighten = FasterStep::Lighten {
+        int8: faster.int8 && !is_for_gpu,
+        float16: faster.int8 && is_for_gpu,
+        scaled_jpeg: true,
     };
+    let variants = variants(runner, lighten, &chosen, &mut left_out);
+    let converts = may_convert(runner, faster) && trials.as_ref().is_ok_and(|trials| !trials.hardly_decode);
+    let format = choose_format(runner, converts, &chosen);
     let (mut trials, (variants, format)) = both(trials, both(variants, format))?;
     trials.left_out.extend(left_out);
     let files = export(runner, &mut trials, format)?;
-    let on_pixels: Vec<CascadeStep> = files.iter().cloned().map(CascadeStep::Student).collect();
-    let students = if faster.is_measured {
-        files.iter().cloned().map(CascadeStep::ScaledStudent).collect()
-    } else {
-        on_pixels.clone()
-    };
-    let choosing = if students.is_empty() {
-        Ok(Vec::new())
-    } else {
-        runner.try_steps(students.clone(), chosen.clone())
-    };
+    let students = Vec::from_iter(files.iter().cloned().map(CascadeStep::ScaledStudent));
+    let choosing = try_students(runner, &students);
     let converted = (converts && !students.is_empty()).then_some(format);
-    let timed = students.iter().cloned().chain(
-        variants
-            .iter()
-            .map(|(last, _)| CascadeStep::Last(last.clone(), None)),
-    );
-    let costs = price(runner, Purpose::Choice, faster, timed.collect(), converted, TIMED);
-    let (mut choosing, (mut costs, conditions)) = both(choosing, costs)?;
-    let of_variants = costs.split_off(students.len());
-    let usage = Usage {
-        at_once: if faster.is_measured {
-            faster.at_once() as usize
-        } else {
-            1
-        },
-        decoders: conditions.decoders,
-    };
+    let timed = with_lasts(&students, variants.iter().map(|(last, _)| last));
+    let costs = price(runner, Purpose::Choice, timed, converted, TIMED);
+    let (mut choosing, (costs, conditions)) = both(choosing, costs)?;
+    // The times that steered the trainings are never measured again, so advising that once more would not help.
+    let is_search_disturbed = trials.is_disturbed && !runner.confirming.draft.build.is_retimed();
     let mut steps = Steps {
         format,
         files,
-        is_disturbed: conditions.is_disturbed() || trials.is_disturbed,
         trials,
         costs,
-        usage,
+        usage: Usage {
+            at_once: faster.at_once() as usize,
+            decoders: conditions.decoders,
+        },
         lasts: Vec::new(),
         variants: Vec::new(),
     };
-    let mut fastest = f64::INFINITY;
-    for ((last, run), cost) in variants.into_iter().zip(of_variants) {
-        let Effect { loss, changed, .. } = run.effect(setup, request.measure);
-        steps.variants.push(TriedVariant {
-            last: last.clone(),
-            net_us: cost.net.image_us(),
-            changed,
-            loss,
-        });
-        let decoding_us = if faster.is_measured { cost.first_us } else { 0.0 };
-        let time_us = usage.total_us(decoding_us, cost.net.mean_us(usage.at_once, 1.0));
-        // A riskier variant must be faster than all safer ones.
-        if steps.lasts.is_empty() || loss <= HOPELESS * request.lose && time_us <= WORTHWHILE * fastest {
-            fastest = time_us;
-            steps.lasts.push(last);
-            steps.costs.push(cost);
-            choosing.push(run);
+    choosing.extend(steps.choose_lasts(runner, variants, |cost| cost.first_us));
+    let mut tested = with_lasts(&students, &steps.lasts);
+    tested.extend(steps.files.iter().cloned().map(CascadeStep::Student));
+    tested.extend(steps.unscaled_lasts(None));
+    if converted.is_some() {
+        tested.extend(steps.unscaled_lasts(converted));
+    }
+    let runs = test(runner, &tested)?;
+    let choice = steps.sample(runner, faster, &choosing);
+    let mut sample = steps.sample(runner, faster, &runs);
+    let (mut found, fastest) = speedup::of(runner, faster, &steps, choice, &mut sample, &runs, Path::Source);
+    found.taught = steps.taught();
+    if let Some((candidate, best)) = fastest.zip(found.best.as_ref()) {
+        let is_disturbed = conditions.is_disturbed() || is_search_disturbed;
+        let measured = measure(runner, &sample, &candidate, best, is_disturbed);
+        if let Some(measured) = optional(measured, &mut found.left_out)? {
+            found.take_times(measured);
         }
     }
-    let unscaled = |format: Option<Format>| {
-        steps
-            .lasts
-            .iter()
-            .map(move |last| CascadeStep::Last(last.unscaled(), format))
-    };
-    let mut tested = students;
-    tested.extend(
-        steps
-            .lasts
-            .iter()
-            .map(|last| CascadeStep::Last(last.clone(), None)),
-    );
-    if faster.is_measured {
-        tested.extend(on_pixels.into_iter().chain(unscaled(None)));
-    }
-    tested.extend(converted.into_iter().flat_map(|format| unscaled(Some(format))));
-    runner.confirming.ahead = Default::default();
-    let tested = try_each_once(
-        runner,
-        &tested,
-        chosen.end..chosen.end.saturating_add(request.images.total()),
-    )?;
-    let found = speedup::of(runner, faster, &steps, &choosing, &tested)?;
     runner.confirming.draft.findings.faster = Some(found);
     Ok(())
 }
 
-/// One run for each step, also if some are equal.
-fn try_each_once<'a>(
+pub(super) fn images_for_choosing(runner: &Runner) -> Range<u32> {
+    let end = runner.setup.first_tested;
+    end.saturating_sub(runner.confirming.request.search_images.total())..end
+}
+
+/// Whether converted files can be tested too.
+pub(super) fn may_convert(runner: &Runner, faster: &Faster) -> bool {
+    let request = runner.confirming.request;
+    !faster.students.is_empty()
+        && runner.setup.model.has_probabilities()
+        && request.lose * f64::from(request.images.total()) >= LOST_IMAGES_MIN
+}
+
+/// Runs the students on the images for choosing.
+pub(super) fn try_students<'a>(
+    runner: &mut Runner<'_, '_, 'a>,
+    students: &[CascadeStep],
+) -> Result<Vec<Run<'a>>, Pending> {
+    if students.is_empty() {
+        return Ok(Vec::new());
+    }
+    runner.try_steps(students.to_vec(), images_for_choosing(runner))
+}
+
+/// The students, and then variants of the model on the source's files.
+pub(super) fn with_lasts<'l>(
+    students: &[CascadeStep],
+    lasts: impl IntoIterator<Item = &'l LastStep>,
+) -> Vec<CascadeStep> {
+    let lasts = lasts
+        .into_iter()
+        .map(|last| CascadeStep::Last(last.clone(), None));
+    students.iter().cloned().chain(lasts).collect()
+}
+
+impl Steps {
+    /// Keeps the variants that are worth a test, and returns their runs. The costs of the others are removed.
+    pub(super) fn choose_lasts<'a>(
+        &mut self,
+        runner: &Runner,
+        variants: Vec<(LastStep, Run<'a>)>,
+        decoding_us: fn(&StepCost) -> f64,
+    ) -> Vec<Run<'a>> {
+        let request = runner.confirming.request;
+        let costs = self.costs.split_off(self.files.len());
+        let mut runs = Vec::new();
+        let mut fastest = f64::INFINITY;
+        for ((last, run), cost) in variants.into_iter().zip(costs) {
+            let Effect { loss, changed, .. } = run.effect(runner.setup, request.measure);
+            self.variants.push(TriedVariant {
+                last: last.clone(),
+                net_us: cost.net.image_us(),
+                changed,
+                loss,
+            });
+            let net_us = cost.net.mean_us(self.usage.at_once, 1.0);
+            let time_us = self.usage.total_us(decoding_us(&cost), net_us);
+            // A riskier variant must be faster than all safer ones.
+            if self.lasts.is_empty() || loss <= HOPELESS * request.lose && time_us <= WORTHWHILE * fastest {
+                fastest = time_us;
+                self.lasts.push(last);
+                self.costs.push(cost);
+                runs.push(run);
+            }
+        }
+        runs
+    }
+
+    /// The kept variants after a full decoding of the source's files, or of files in this format.
+    pub(super) fn unscaled_lasts(&self, format: Option<Format>) -> impl Iterator<Item = CascadeStep> {
+        self.lasts
+            .iter()
+            .map(move |last| CascadeStep::Last(last.unscaled(), format))
+    }
+}
+
+/// Runs the steps on the unseen images. There is one run for each step, also if some are equal.
+pub(super) fn test<'a>(
     runner: &mut Runner<'_, '_, 'a>,
     steps: &[CascadeStep],
-    images: Range<u32>,
 ) -> Result<Vec<Run<'a>>, Pending> {
+    runner.confirming.ahead = Default::default();
+    let first = runner.setup.first_tested;
+    let images = first..first.saturating_add(runner.confirming.request.images.total());
     let mut distinct: Vec<CascadeStep> = Vec::new();
     let mut places = Vec::new();
     for step in steps {
@@ -172,28 +204,14 @@ pub(super) enum Purpose {
 pub(super) fn price(
     runner: &mut Runner,
     purpose: Purpose,
-    faster: &Faster,
     steps: Vec<CascadeStep>,
     format: Option<Format>,
     images: u32,
 ) -> Result<(Vec<StepCost>, Conditions), Pending> {
-    let students = steps.iter().filter_map(CascadeStep::student).count();
-    let step = |class: &str| {
-        let steps = steps.clone();
-        let hardware = class.into();
-        if faster.is_measured {
-            FasterStep::Price {
-                steps,
-                format,
-                hardware,
-            }
-        } else {
-            FasterStep::Time {
-                steps,
-                format,
-                hardware,
-            }
-        }
+    let step = |class: &str| FasterStep::Price {
+        steps: steps.clone(),
+        format,
+        hardware: class.into(),
     };
     let images = 0..images.min(runner.setup.first_tested);
     let class = match purpose {
@@ -210,44 +228,26 @@ pub(super) fn price(
     };
     match runner.for_speed(step(class), images)? {
         Outcome::StepCosts { rows, conditions } => Ok((rows.clone(), *conditions)),
-        Outcome::StepTimes { rows } => {
-            let cost = |(at, time): (usize, &StepTime)| {
-                let later_us = if at < students { time.source_us } else { 0.0 };
-                StepCost {
-                    first_us: rows[students].source_us + later_us,
-                    later_us,
-                    converted_us: time.converted_us,
-                    net: BatchTimes::each(time.net_us),
-                }
-            };
-            Ok((rows.iter().enumerate().map(cost).collect(), Conditions::default()))
-        }
         _ => Err(Pending::Waits),
     }
 }
 
 /// The model as it is, and then its variants by how far they move the outputs.
-fn variants<'a>(
+pub(super) fn variants<'a>(
     runner: &mut Runner<'_, '_, 'a>,
-    faster: &Faster,
+    lighten: FasterStep,
     chosen: &Range<u32>,
     left_out: &mut Vec<String>,
 ) -> Result<Vec<(LastStep, Run<'a>)>, Pending> {
     let setup = runner.setup;
     let request = runner.confirming.request;
-    // ONNX Runtime has no convolution in int8 for a GPU.
-    let is_for_gpu = faster.is_measured && class_has_gpu(&request.hardware);
-    let step = FasterStep::Lighten {
-        int8: faster.int8 && !is_for_gpu,
-        float16: faster.int8 && is_for_gpu,
-        scaled_jpeg: faster.is_measured,
-    };
+    let wants_float16 = matches!(lighten, FasterStep::Lighten { float16: true, .. });
     let mut lasts = vec![LastStep::default()];
     let mut can_scale = false;
     if let Some(Outcome::Lightened(found)) =
-        optional(runner.for_speed(step, 0..CALIBRATED.min(chosen.end)), left_out)?
+        optional(runner.for_speed(lighten, 0..CALIBRATED.min(chosen.end)), left_out)?
     {
-        let numbers = if is_for_gpu { "float16" } else { "int8" };
+        let numbers = if wants_float16 { "float16" } else { "int8" };
         left_out.extend(
             found
                 .refusal
@@ -288,9 +288,16 @@ fn variants<'a>(
     Ok(found)
 }
 
-/// The coarsest format that leaves most of the allowed loss to the students.
-fn screen(runner: &mut Runner, chosen: &Range<u32>) -> Result<Format, Pending> {
+/// The coarsest format that leaves most of the allowed loss to the students, or the finest if no files are converted.
+pub(super) fn choose_format(
+    runner: &mut Runner,
+    converts: bool,
+    chosen: &Range<u32>,
+) -> Result<Format, Pending> {
     let setup = runner.setup;
+    if !converts {
+        return flat(setup, setup.block, FACTORS[0]);
+    }
     let request = runner.confirming.request;
     let formats = all(FACTORS.into_iter().map(|factor| flat(setup, setup.block, factor)))?;
     let steps = formats
@@ -320,7 +327,11 @@ fn screen(runner: &mut Runner, chosen: &Range<u32>) -> Result<Format, Pending> {
 }
 
 /// A package for each finished student. One that cannot be exported is removed.
-fn export(runner: &mut Runner, trials: &mut Trials, format: Format) -> Result<Vec<ObjectRef>, Pending> {
+pub(super) fn export(
+    runner: &mut Runner,
+    trials: &mut Trials,
+    format: Format,
+) -> Result<Vec<ObjectRef>, Pending> {
     let outcomes = all(trials.finished.iter().map(|trial| {
         optional(
             students::export(runner, trial, format.quant().factor()),

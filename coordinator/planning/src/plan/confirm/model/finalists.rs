@@ -7,7 +7,6 @@ use super::runs::Run;
 use crate::confirm::Confirm;
 use crate::confirm::guard::{Images, Miss, Risks, Trial, guard};
 use crate::confirm::model::ModelSetup;
-use crate::confirm::paired::Z;
 use crate::confirm::recall::{ClassCheck, Loss, Protection};
 
 /// Finalists are named by their places in both lists of runs.
@@ -38,14 +37,6 @@ impl FinalistRuns<'_> {
 
     pub(super) fn test(&self, order: &[usize]) -> Verdicts {
         let rule = self.tested[0].class_rule(self.setup, self.request);
-        if !self.request.proves_repairs() {
-            let check = |run: &Run| Some(rule.as_ref()?.released_check(&run.class_losses(self.setup), Z));
-            return Verdicts {
-                holding: None,
-                checks: self.tested.iter().filter_map(check).collect(),
-                protection: rule.map(|rule| rule.released_protection()),
-            };
-        }
         let earlier = self.choosing[0].class_rule(self.setup, self.request);
         let images = rule.as_ref().map(|tested| Images {
             tested,

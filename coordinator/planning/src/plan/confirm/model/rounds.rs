@@ -21,7 +21,7 @@ use imgcalc_shared::task::{
 
 use super::super::{Pending, all, both};
 use super::runs::Runner;
-use super::students::{self, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
+use super::students::{self, Clock, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
 use crate::confirm::faster::estimate::Estimator;
 use crate::confirm::faster::{Faster, LEGS, Student, recipe};
 use judge::Judged;
@@ -76,7 +76,10 @@ pub(super) fn search<'a>(
         .earlier
         .is_none_or(|before| search.speedup(&students) < KEPT_MIN * before)
     {
-        students = search.learn(students)?;
+        match search.learn(students.clone()) {
+            Err(pending) if pending.is_cut() => {}
+            learned => students = learned?,
+        }
     }
     Ok(search.end(students))
 }
@@ -200,7 +203,7 @@ impl Search<'_, '_, '_, '_> {
             return Ok(None);
         }
         let step = optional(
-            students::step_time(self.runner, self.faster, student),
+            students::step_time(self.runner, student, Clock::Cpu),
             &mut self.trials.left_out,
         )?;
         let has_gpu = class_has_gpu(&self.runner.confirming.draft.build.hardware);

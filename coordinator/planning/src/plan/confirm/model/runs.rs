@@ -125,6 +125,9 @@ impl<'a> Runner<'_, '_, 'a> {
                 avif_pixels: ahead.avif_pixels.max(0.0),
             };
         }
+        if wanted.is_cut {
+            return Err(Pending::cut());
+        }
         if wanted.is_abandoned() {
             return Err(Pending::Missing(format!("the task “{task}”")));
         }

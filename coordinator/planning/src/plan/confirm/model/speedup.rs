@@ -6,10 +6,9 @@ use imgcalc_shared::model::{Answer, Calibration, Model};
 use imgcalc_shared::task::{Answers, Bits, Cascade, LastStep, ModelAnswer, StepCost};
 use std::collections::BTreeSet;
 
-use super::super::Pending;
-use super::measure::measure;
 use super::runs::{Run, Runner};
-use super::students::{Trials, optional};
+use super::students::Trials;
+use crate::build::plain_class;
 use crate::confirm::binomial;
 use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::proof::{Proof, can_test_converted, sequence};
@@ -35,26 +34,27 @@ pub(super) struct Steps {
     pub(super) lasts: Vec<LastStep>,
     pub(super) costs: Vec<StepCost>,
     pub(super) usage: Usage,
-    /// See [`crate::confirm::faster::Measurements::is_disturbed`].
-    pub(super) is_disturbed: bool,
     pub(super) variants: Vec<TriedVariant>,
 }
 
+/// The answer with estimated times, and the fastest cascade that holds. `runs` are those of `tested`, which loses its converted files
+/// if they cannot be tested.
 pub(super) fn of(
-    runner: &mut Runner,
+    runner: &Runner,
     faster: &Faster,
     steps: &Steps,
-    choosing: &[Run],
+    mut choice: Sample,
+    tested: &mut Sample,
     runs: &[Run],
-) -> Result<Speedup, Pending> {
+    preferred: Path,
+) -> (Speedup, Option<Candidate>) {
     let setup = runner.setup;
     let request = runner.confirming.request;
-    let mut choice = steps.sample(runner, faster, choosing);
-    let mut tested = steps.sample(runner, faster, runs);
-    if !can_test_converted(&tested) {
+    if !can_test_converted(tested) {
         tested.converted.clear();
     }
-    let prefers_converted = !faster.is_measured;
+    let tested = &*tested;
+    let prefers_converted = preferred == Path::Converted;
     let path = if prefers_converted && !tested.converted.is_empty() {
         Path::Converted
     } else {
@@ -84,8 +84,8 @@ pub(super) fn of(
     };
     let unguarded = rule.as_ref().map(|_| sequence(&choice, risk, path));
     choice.rule = rule;
-    let proof = Proof::of(&tested, &choice, &order.candidates, request);
-    let proved = |(cascade, path)| steps.proved(runner, &tested, &proof, runs, cascade, path);
+    let proof = Proof::of(tested, &choice, &order.candidates, request);
+    let proved = |(cascade, path)| steps.proved(runner, tested, &proof, runs, cascade, path);
     let fastest = proof.fastest(prefers_converted, |_| true);
     let best = fastest.map(proved);
     let obstacle = unguarded.and_then(|order| {
@@ -105,22 +105,11 @@ pub(super) fn of(
         .zip(steps.costs.iter().map(|cost| Some(cost.net.image_us())));
     let stopped = steps.trials.stopped.iter().map(|trial| (trial, None));
     let objects: u32 = originals.parts.iter().map(|part| part.objects).sum();
-    let mut found = Speedup {
+    let found = Speedup {
         best,
         measured: None,
         search_seconds: None,
-        taught: (faster.is_measured && !steps.files.is_empty()).then(|| Earlier {
-            students: steps
-                .trials
-                .finished
-                .iter()
-                .map(|trial| Student {
-                    weights: Some(trial.weights.clone()),
-                    ..trial.student.clone()
-                })
-                .collect(),
-            speedup: steps.trials.speedup,
-        }),
+        taught: None,
         has_earlier_students: faster.earlier.is_some(),
         obstacle,
         protection: proof.protection(fastest),
@@ -152,7 +141,7 @@ pub(super) fn of(
             .collect(),
         variants: steps.variants[1..].into(),
         left_out: steps.trials.left_out.clone(),
-        hardware: runner.class().into(),
+        hardware: plain_class(runner.class()).into(),
         assumed: setup.assumed.clone(),
         unread: setup.unread.clone(),
         // Objects of the same classes can still be in other places.
@@ -168,13 +157,7 @@ pub(super) fn of(
             .map(|_| BTreeSet::from_iter(&tested.groups).len()),
         looks: runner.confirming.draft.build.looks(),
     };
-    if let Some(((candidate, _), best)) = fastest.zip(found.best.as_ref()).filter(|_| faster.is_measured) {
-        let measured = measure(runner, &tested, candidate, best, steps.is_disturbed);
-        if let Some(measured) = optional(measured, &mut found.left_out)? {
-            found.take_times(measured);
-        }
-    }
-    Ok(found)
+    (found, fastest.map(|(cascade, _)| cascade.clone()))
 }
 
 fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
@@ -183,7 +166,19 @@ fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
 }
 
 impl Steps {
-    fn sample(&self, runner: &Runner, faster: &Faster, runs: &[Run]) -> Sample {
+    /// The students for a later search; `None` if there are none.
+    pub(super) fn taught(&self) -> Option<Earlier> {
+        let students = self.trials.finished.iter().map(|trial| Student {
+            weights: Some(trial.weights.clone()),
+            ..trial.student.clone()
+        });
+        (!self.files.is_empty()).then(|| Earlier {
+            students: students.collect(),
+            speedup: self.trials.speedup,
+        })
+    }
+
+    pub(super) fn sample(&self, runner: &Runner, faster: &Faster, runs: &[Run]) -> Sample {
         let setup = runner.setup;
         let originals = runs[0].on_originals();
         let answers = originals.answers(&setup.model);
@@ -263,17 +258,15 @@ impl Steps {
             }
         });
         let request = runner.confirming.request;
-        let on_pixels = usize::from(faster.is_measured);
         Sample {
             students: each.by_ref().take(self.files.len()).collect(),
             lasts: each.by_ref().take(self.lasts.len()).collect(),
-            students_on_pixels: each.by_ref().take(on_pixels * self.files.len()).collect(),
-            lasts_on_pixels: each.by_ref().take(on_pixels * self.lasts.len()).collect(),
+            students_on_pixels: each.by_ref().take(self.files.len()).collect(),
+            lasts_on_pixels: each.by_ref().take(self.lasts.len()).collect(),
             converted: each.collect(),
             usage: self.usage,
-            has_fine_thresholds: faster.is_measured,
-            changes_per_risk: (faster.is_measured
-                && !request.counts_changes()
+            has_fine_thresholds: true,
+            changes_per_risk: (!request.counts_changes()
                 && !setup.outputs.is_empty()
                 && setup.model.has_probabilities())
             .then(|| CHANGES_PER_LOSS * request.lose / request.search_loss()),

@@ -61,6 +61,9 @@ pub(super) fn optional<T>(
     step: Result<T, Pending>,
     left_out: &mut Vec<String>,
 ) -> Result<Option<T>, Pending> {
+    if step.as_ref().is_err_and(Pending::is_cut) {
+        return Ok(None);
+    }
     if let Err(Pending::Missing(what)) = step {
         left_out.push(format!("{what}, which failed; `imgcalc logs` shows why"));
         return Ok(None);
@@ -112,8 +115,14 @@ fn teach(runner: &mut Runner, step: &FasterStep, images: Range<u32>) -> Result<V
     }))
 }
 
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Clock {
+    Cpu,
+    Wall,
+}
+
 /// For an image in training.
-pub(super) fn step_time(runner: &mut Runner, faster: &Faster, student: &Student) -> Result<Timing, Pending> {
+pub(super) fn step_time(runner: &mut Runner, student: &Student, clock: Clock) -> Result<Timing, Pending> {
     let build = runner.confirming.draft.build;
     let setup = runner.setup;
     let shape = build.shape(flat(setup, student.keep, FACTOR)?);
@@ -126,7 +135,7 @@ pub(super) fn step_time(runner: &mut Runner, faster: &Faster, student: &Student)
             batches: vec![batch(setup, student)],
             threads: build.threads,
             hardware: class.into(),
-            cpu_time: faster.is_measured,
+            cpu_time: clock == Clock::Cpu,
         })
     };
     let Outcome::ProfileTraining { rows } = runner.steering_time(steps)? else {
@@ -207,11 +216,7 @@ impl Trial {
         TriedStudent {
             name: self.student.name(format.plane(setup.model.stored_size())),
             format,
-            learning_rate: if setup.faster.as_ref().is_some_and(|own| own.is_measured) {
-                self.student.leg_rate()
-            } else {
-                self.student.learning_rate
-            },
+            learning_rate: self.student.leg_rate(),
             epochs: self.epochs,
             agreement: self.agreement,
             net_us,

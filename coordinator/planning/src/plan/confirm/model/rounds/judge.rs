@@ -61,14 +61,7 @@ impl Search<'_, '_, '_, '_> {
                 .iter()
                 .cloned()
                 .chain([CascadeStep::Last(LastStep::default(), None)]);
-            price(
-                self.runner,
-                Purpose::Search,
-                self.faster,
-                steps.collect(),
-                None,
-                TIMED,
-            )
+            price(self.runner, Purpose::Search, steps.collect(), None, TIMED)
         });
         let (runs, timed) = both(
             self.runner.try_steps(steps, self.judged.clone()),

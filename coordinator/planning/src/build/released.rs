@@ -3,7 +3,7 @@
 use super::Build;
 
 impl Build {
-    /// Further labels, other limits or another machine make a new build, but must not train a search's students again. So if an
+    /// Further labels or other limits make a new build, but must not train a search's students again. So if an
     /// earlier release has begun this search under the same name, the build follows its rules, unless it needs a batch size.
     pub fn keep_students_of<'a>(&mut self, mut stored: impl Iterator<Item = &'a Build>) {
         let search = |build: &Build| {

@@ -8,9 +8,9 @@
 
 use imgcalc_shared::task::{EpochRange, ExecuteTask, FasterStep, Lessons, Outcome, Start, Task, TrainTask};
 
-use super::super::{Pending, all, both};
-use super::runs::Runner;
-use super::students::{self, BATCH, FACTOR, Trial, Trials, flat, optional};
+use super::super::super::{Pending, all, both};
+use super::super::runs::Runner;
+use super::super::students::{self, BATCH, Clock, FACTOR, Trial, Trials, flat, optional};
 use crate::bucket::equal_parts;
 use crate::confirm::faster::{BUCKETS, Faster, Student, TRANSFER_SHARE, TRIAL_SHARE};
 use imgcalc_shared::profile::Timing;
@@ -37,7 +37,7 @@ pub(super) fn search(runner: &mut Runner, faster: &Faster) -> Result<Trials, Pen
     let profiles = all(faster
         .students
         .iter()
-        .map(|one| optional(profile(runner, faster, one), &mut trials.left_out)));
+        .map(|one| optional(profile(runner, one), &mut trials.left_out)));
     let (profiles, lessons) = both(
         profiles,
         students::lessons(runner, faster, FasterStep::Teach, SCORED_MAX),
@@ -75,7 +75,7 @@ pub(super) fn search(runner: &mut Runner, faster: &Faster) -> Result<Trials, Pen
 }
 
 /// The times for an image in inference, and in training.
-fn profile(runner: &mut Runner, faster: &Faster, student: &Student) -> Result<[Timing; 2], Pending> {
+fn profile(runner: &mut Runner, student: &Student) -> Result<[Timing; 2], Pending> {
     let build = runner.confirming.draft.build;
     let setup = runner.setup;
     let shape = build.shape(flat(setup, student.keep, FACTOR)?);
@@ -91,7 +91,7 @@ fn profile(runner: &mut Runner, faster: &Faster, student: &Student) -> Result<[T
     };
     let (Outcome::ProfileExecute(execute), step) = both(
         runner.steering_time(execute),
-        students::step_time(runner, faster, student),
+        students::step_time(runner, student, Clock::Wall),
     )?
     else {
         return Err(Pending::Waits);

@@ -1,0 +1,150 @@
+//! The budget of a whole build, in worker time or money.
+//!
+//! A plan knows no clock. The ledger counts what is spent, and the leader records each decision as an amendment:
+//!
+//! ```text
+//! grant ─▶ cutoff of the searches ─▶ cutoff of the choices ─▶ test of the finalists
+//!   ▲                                                      └▶ cutoff of everything
+//!   └─ a raise voids all cutoffs
+//! ```
+//!
+//! [`crate::plan::Outlook`] decides when.
+
+use crate::build::{Amendment, Build};
+pub use crate::limit::{CutScope, Cutoff, Grant, Limit};
+use serde::{Deserialize, Serialize};
+
+/// Workers are expected to cost this many times the price of their work, because they also start and wait.
+const IDLE_FACTOR: f64 = 1.25;
+/// That expectation weighs as much as the experience from this share of the budget.
+const EXPECTATION_SHARE: f64 = 0.25;
+
+/// What a build has spent. It never falls.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Spending {
+    pub limit: Option<Limit>,
+    /// Worker seconds of all attempts, also of failed, stopped and replaced ones.
+    pub seconds: f64,
+    /// What its workers have cost, also while they started or waited; `None` if no pool had a price.
+    pub money: Option<f64>,
+    /// The highest price of a worker hour in those pools.
+    pub price: Option<f64>,
+    /// Worker seconds after the answer, such as for `deploy`. They are outside the budget, and not part of `seconds`.
+    pub seconds_after_answer: f64,
+}
+
+impl Spending {
+    fn is_in_money(&self) -> bool {
+        self.limit.is_some_and(Limit::is_money)
+    }
+
+    /// In the unit of the limit.
+    pub fn spent(&self) -> f64 {
+        if self.is_in_money() {
+            self.money.unwrap_or(0.0)
+        } else {
+            self.seconds
+        }
+    }
+
+    /// What a second of work is expected to take from the limit.
+    pub fn cost_of_second(&self) -> f64 {
+        match self.limit.zip(self.price) {
+            Some((limit, price)) if limit.is_money() => {
+                let expected_money = EXPECTATION_SHARE * limit.amount;
+                let expected_seconds = expected_money / (IDLE_FACTOR * price / 3600.0);
+                (self.spent() + expected_money) / (self.seconds + expected_seconds)
+            }
+            _ => 1.0,
+        }
+    }
+
+    /// The worker seconds that the rest of the budget pays for; negative if it is exceeded.
+    pub fn seconds_left(&self) -> Option<f64> {
+        Some((self.limit?.amount - self.spent()) / self.cost_of_second())
+    }
+
+    /// The grant of a new limit, after the result with this order.
+    pub fn grant(&self, limit: Limit, after: u64) -> Result<Grant, String> {
+        if limit.is_money() && self.price.is_none() {
+            return Err(format!(
+                "budget = {limit}: no pool has a price; give the pools a `price` per worker hour and start their scaler, or give \
+                 worker time, such as 30min"
+            ));
+        }
+        let raised = Spending {
+            limit: Some(limit),
+            ..*self
+        };
+        Ok(Grant {
+            seconds: raised.seconds_left().unwrap_or(0.0).max(0.0),
+            after,
+            cost_of_second: raised.cost_of_second(),
+            ..limit.into()
+        })
+    }
+}
+
+impl Build {
+    /// The first budget and each raise; empty without a budget.
+    pub fn grants(&self) -> Vec<Grant> {
+        let raises = self.amendments.iter().filter_map(|amendment| match amendment {
+            Amendment::Grant(grant) => Some(*grant),
+            _ => None,
+        });
+        self.budget.into_iter().chain(raises).collect()
+    }
+
+    /// The present budget.
+    pub fn limit(&self) -> Option<Limit> {
+        self.grants().last().map(|grant| grant.limit)
+    }
+
+    /// The cutoff that has ended the searches.
+    pub fn cutoff(&self) -> Option<Cutoff> {
+        self.cutoff_of(CutScope::Searches)
+    }
+
+    /// The cutoff that has ended this work. A raise voids all of them, and a new confirmation chooses its finalists anew.
+    pub fn cutoff_of(&self, scope: CutScope) -> Option<Cutoff> {
+        let mut found = None;
+        for amendment in &self.amendments {
+            match amendment {
+                Amendment::Grant(_) => found = None,
+                Amendment::Confirm(_) if scope > CutScope::Searches => found = None,
+                Amendment::Cutoff(cutoff)
+                    if cutoff.scope == scope
+                        || (cutoff.scope, scope) == (CutScope::Choices, CutScope::Searches) =>
+                {
+                    found.get_or_insert(*cutoff);
+                }
+                _ => {}
+            }
+        }
+        found
+    }
+}
+
+/// The refusal of a budget. `least_seconds` are the worker seconds that the whole build needs.
+pub fn too_small(build: &Build, least_seconds: f64) -> String {
+    let least = build.grants().last().map(|grant| {
+        let amount = least_seconds * grant.cost_of_second;
+        grant.limit.with_amount(amount).rounded_up()
+    });
+    refusal(build, least)
+}
+
+/// The refusal of a budget, with the least that would do if that is known.
+pub fn refusal(build: &Build, least: Option<Limit>) -> String {
+    let limit = build.limit().map_or(String::new(), String::from);
+    match least {
+        Some(least) => format!(
+            "a budget of {limit} is too small; the least that would do is about {least}. Run the command again with \
+             --budget {least} or more; finished work is kept"
+        ),
+        None => format!(
+            "a budget of {limit} is too small: it did not pay for the first timings. `imgcalc plan` estimates the whole \
+             build; run the command again with a larger --budget"
+        ),
+    }
+}

@@ -1,0 +1,19 @@
+//! The planners of models that only stored builds use. They must keep planning the same tasks.
+
+mod buckets;
+pub(super) mod faster;
+
+use super::finalists::{FinalistRuns, Verdicts};
+use super::runs::Run;
+use crate::confirm::paired::Z;
+
+/// Before version 0.5.0, a rule of thumb protected the classes.
+pub(super) fn verdicts(runs: &FinalistRuns) -> Verdicts {
+    let rule = runs.tested[0].class_rule(runs.setup, runs.request);
+    let check = |run: &Run| Some(rule.as_ref()?.released_check(&run.class_losses(runs.setup), Z));
+    Verdicts {
+        holding: None,
+        checks: runs.tested.iter().filter_map(check).collect(),
+        protection: rule.map(|rule| rule.released_protection()),
+    }
+}

@@ -1,0 +1,26 @@
+//! The settings of a joint search, which joins the searches over formats, nets and hyper-parameters under one budget.
+
+use crate::time_budget::TimeBudget;
+use serde::{Deserialize, Serialize};
+
+/// `[search.joint]`. The build's other searches give its spaces and its upper limits.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct JointSearch {
+    /// The answer is the most accurate package within this time. Without one, it is the fastest within the allowed loss.
+    pub time: Option<TimeBudget>,
+    /// The epochs of the winner's training, if the budget pays for them.
+    pub epochs: u32,
+    /// AdamW's peak learning rate for found nets. They start from random weights, so the spec's rate may not suit them.
+    pub learning_rate: f64,
+}
+
+impl Default for JointSearch {
+    fn default() -> Self {
+        JointSearch {
+            time: None,
+            epochs: 40,
+            learning_rate: 0.005,
+        }
+    }
+}
