@@ -5,7 +5,7 @@ use imgcalc_coordinator::view::{BuildView, MemberView, TaskAttempts, TaskStatus}
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Forecast, PartDone, Plan, Planned, Results, Stage};
+use imgcalc_planning::plan::{Forecast, PartDone, Plan, Planned, Results, Stage, Work};
 use imgcalc_program::printable;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, Input, Outcome, Start, Task, TaskId, TrainTask};
@@ -86,7 +86,8 @@ impl Cost {
             worker_seconds_left: left,
             worker_seconds_total: left.map(|left| with_running + left),
             seconds_left: wall.map(|(forecast, left)| {
-                forecast.wall_seconds(workers(view, plan)) * left / forecast.total_seconds()
+                let seconds = forecast.wall_seconds(workers(view, plan)) * left / forecast.total_seconds();
+                released_seconds_left(view, plan).unwrap_or(seconds)
             }),
             money_total: left
                 .zip(spending.price)
@@ -263,6 +264,28 @@ pub fn start_words(start: Start) -> String {
         Start::File(digest) => format!("weights {}", digest.short()),
         Start::State(task) => format!("the state of {}", task.0.short()),
     }
+}
+
+/// A stopped build from before version 0.3.0 keeps the estimate that its release gave, if all its tasks are planned.
+fn released_seconds_left(view: &BuildView, plan: &Plan) -> Option<f64> {
+    let build = &view.build;
+    let is_released = build.search_rules() == Release::Af1066c7 && build.limit().is_none();
+    if !is_released || !view.running.is_empty() || plan.counts().1 > plan.tasks.len() {
+        return None;
+    }
+    let mut seconds = 0.0;
+    let mut epochs_done = 0.0;
+    let mut epochs_left = 0.0;
+    for planned in &plan.tasks {
+        let epochs = Work::of(build, &planned.task).epochs;
+        if let Some(trained) = view.results.trained(&planned.id) {
+            seconds += trained.seconds;
+            epochs_done += epochs;
+        } else if !planned.has_ended() {
+            epochs_left += epochs;
+        }
+    }
+    (epochs_done > 0.0 && epochs_left > 0.0).then(|| seconds / epochs_done * epochs_left)
 }
 
 #[cfg(test)]

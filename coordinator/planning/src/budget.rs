@@ -19,6 +19,10 @@ const IDLE_FACTOR: f64 = 1.25;
 /// That expectation weighs as much as the experience from this share of the budget.
 const EXPECTATION_SHARE: f64 = 0.25;
 
+/// A raise divides the budget of a joint search anew if it leaves this many times as much as any grant before it. Smaller ones
+/// train its winner further.
+pub(crate) const NEW_DIVISION_FACTOR: f64 = 2.0;
+
 /// What a build has spent. It never falls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Spending {
@@ -105,12 +109,19 @@ impl Build {
         self.cutoff_of(CutScope::Searches)
     }
 
-    /// The cutoff that has ended this work. A raise voids all of them, and a new confirmation chooses its finalists anew.
+    /// The cutoff that has ended this work. A raise voids them, and a new confirmation chooses its finalists anew.
     pub fn cutoff_of(&self, scope: CutScope) -> Option<Cutoff> {
         let mut found = None;
+        let mut most_seconds = self.budget.map_or(0.0, |grant| grant.seconds);
         for amendment in &self.amendments {
             match amendment {
-                Amendment::Grant(_) => found = None,
+                Amendment::Grant(grant) => {
+                    // More searching could replace the winner of a joint search with one that this raise cannot train.
+                    let keeps_winner =
+                        self.joint.is_some() && grant.seconds < NEW_DIVISION_FACTOR * most_seconds;
+                    found = found.filter(|_| keeps_winner && scope == CutScope::Searches);
+                    most_seconds = most_seconds.max(grant.seconds);
+                }
                 Amendment::Confirm(_) if scope > CutScope::Searches => found = None,
                 Amendment::Cutoff(cutoff)
                     if cutoff.scope == scope

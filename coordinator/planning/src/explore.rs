@@ -259,6 +259,13 @@ impl Query {
 }
 
 impl Answer {
+    /// Whether it is that of a joint search that has ended.
+    pub fn is_joint(&self) -> bool {
+        self.confirmation
+            .as_ref()
+            .is_some_and(|found| found.joint.is_some())
+    }
+
     /// The formats within the limits, best first: by accuracy, then as in [`Answer::unverified`], then by time and size.
     pub fn within(&self, query: Query) -> Vec<&Candidate> {
         let mut admitted: Vec<&Candidate> = self

@@ -243,6 +243,11 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         if let Some(search) = build.joint.filter(|_| refused.is_none()) {
             let progress = joint::plan(&mut draft, search);
             has_recipe = draft.findings.recipes.is_some();
+            chain_expected = draft
+                .tasks()
+                .iter()
+                .filter(|planned| planned.stage == Stage::Chain)
+                .count();
             chain_complete = has_recipe || draft.findings.nets.is_some();
             complete = deploy::plan(&mut draft, has_recipe);
             searching = progress.trials;

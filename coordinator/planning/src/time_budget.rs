@@ -66,7 +66,7 @@ impl Reference {
     fn named(name: &str) -> Option<Reference> {
         Reference::ALL
             .into_iter()
-            .find(|reference| reference.name() == name)
+            .find(|reference| reference.name().eq_ignore_ascii_case(name))
     }
 }
 
@@ -135,7 +135,7 @@ impl std::str::FromStr for TimeBudget {
         let budget = match (unit, Reference::named(name)) {
             (_, Some(reference)) => TimeBudget::Times(number, reference),
             ("", _) => return Err(without_unit(number)),
-            ("us" | "µs", _) => TimeBudget::Micros(number),
+            ("us" | "µs" | "\u{3bc}s", _) => TimeBudget::Micros(number),
             ("ns", _) => TimeBudget::Micros(number / 1e3),
             ("ms", _) => TimeBudget::Micros(number * 1e3),
             ("s", _) => TimeBudget::Micros(number * 1e6),
@@ -193,6 +193,7 @@ mod tests {
             ("250 ns", 0.25, "0.25us"),
             ("1s", 1e6, "1000000us"),
             ("0.5x jpeg", 150.0, "0.5x jpeg"),
+            ("0.5x JPEG", 150.0, "0.5x jpeg"),
             ("0.5jpeg", 150.0, "0.5x jpeg"),
             ("0.5 × jpeg", 150.0, "0.5x jpeg"),
             ("jpeg", 300.0, "1x jpeg"),

@@ -86,6 +86,9 @@ struct ReportFacts {
 
 /// Renders the report. The recommendations keep their order, and the plots name their formats.
 fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts) -> String {
+    if answer.is_joint() {
+        return joint_html(answer, facts);
+    }
     let front = answer.front();
 
     let of_chain = |figure: fn(&Answer) -> String| {
@@ -124,6 +127,26 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
     document(&facts.name, &parts.concat())
 }
 
+/// A joint search has no estimates for all formats, so its report shows only the searches that it has paid for.
+fn joint_html(answer: &Answer, facts: &ReportFacts) -> String {
+    let parts = [
+        head(answer, facts),
+        lead::section(answer),
+        facts.seen.clone(),
+        detections::figures(answer, &facts.examples),
+        embedding::map(answer),
+        if answer.chain.is_empty() {
+            String::new()
+        } else {
+            chain::figure(answer)
+        },
+        nets::figures(answer),
+        search::figures(answer),
+        tables::missing(&answer.missing),
+    ];
+    document(&facts.name, &parts.concat())
+}
+
 fn document(name: &str, body: &str) -> String {
     let name = escape(name);
     format!(
@@ -141,6 +164,7 @@ fn document(name: &str, body: &str) -> String {
 fn head(answer: &Answer, facts: &ReportFacts) -> String {
     let start = match facts.start.as_str() {
         "" | "scratch" => String::new(),
+        start if answer.is_joint() => format!(" The spec's net started from {}.", escape(start)),
         start => format!(
             " Trainings described on this page as “from scratch” started from {}.",
             escape(start)

@@ -181,6 +181,10 @@ fn value(view: &BuildView, plan: &Plan, answer: &Answer) -> Value {
 }
 
 fn text(view: &BuildView, answer: &Answer) -> String {
+    // The short trainings of a joint search would only distract from its winner's.
+    if answer.is_joint() {
+        return String::new();
+    }
     let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
     let mut table = budgets::estimates(answer, &recommendations).without(&[
         "95 % interval",

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 pub(crate) fn text(build: &Build, plan: &Plan) -> String {
     let Some(facts) = &plan.findings.nets else {
         return match (&build.search_nets, plan.complete) {
+            _ if build.joint.is_some() => String::new(),
             (Some(search), false) => {
                 let what = match search.format {
                     Some(_) => "the profile",
@@ -230,7 +231,11 @@ fn words(facts: &NetSearchFacts) -> String {
         format!(", at most {} per image", units::budget(budget, facts.time))
     });
     let state = if facts.is_over { ", finished" } else { "" };
-    format!("{} on {}{within}{state}", facts.algorithm, facts.input_words())
+    format!(
+        "{} on {}{within}{state}",
+        facts.algorithm_words(),
+        facts.input_words()
+    )
 }
 
 fn progress(facts: &NetSearchFacts, plan: &Plan) -> String {
@@ -281,7 +286,7 @@ fn not_chosen(facts: &NetSearchFacts) -> String {
     match (facts.is_over, facts.chosen().len()) {
         (true, trained) => format!(
             "was not trained: the budget went to {trained} others; algorithm: {}",
-            facts.algorithm
+            facts.algorithm_words()
         ),
         (false, 0) => "it is not yet known whether it will be trained".to_string(),
         (false, _) => "has not been trained so far".to_string(),

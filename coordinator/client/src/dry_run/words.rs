@@ -176,8 +176,8 @@ pub(super) fn nets(facts: &NetSearchFacts, search: &NetSearch) -> String {
         facts.candidates.len(),
         facts.chosen().len(),
         facts.epochs,
-        search.algorithm,
-        facts.format
+        facts.algorithm_words(),
+        facts.input_words()
     )
 }
 

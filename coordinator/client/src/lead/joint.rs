@@ -18,6 +18,8 @@ pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
             lead.warnings.push(
                 "It was within the time when it was chosen, but not in the last timing. `imgcalc profile measure` times it again.".into(),
             );
+        } else if found.used().speed.time_us > limit_us {
+            lead.headline += " Its time is above the limit by less than timings vary.";
         }
         // No loss was asked for, so the rows say which net they have instead of whether they hold.
         if let Some(column) = lead.heads.iter().position(|head| head == "decision") {
@@ -32,6 +34,12 @@ pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
             &format!(" Your files were tested with the spec's own net, and the others with {net}.");
     }
     lead.headline += &searched(joint);
+    if joint.images_seen < joint.reference_images_wanted {
+        lead.warnings.push(format!(
+            "The budget trained the winner on only {} images in all epochs together. A larger --budget continues.",
+            grouped(joint.images_seen)
+        ));
+    }
     if joint.has_short_reference() {
         lead.warnings.push(format!(
             "The budget trained the reference on only {} of the {} images that its epochs have. With all, it may be more accurate \

@@ -107,8 +107,14 @@ fn resizing(build: &Build, encoding: Encoding) -> Option<String> {
             encoding.rounded_up(build.size),
         ))?,
     };
+    // A model gets enlarged files. A trained net has seen images that were shrunk with the bilinear filter.
+    let filter = if build.model.is_some() {
+        "BICUBIC"
+    } else {
+        "BILINEAR"
+    };
     Some(format!(
-        "{why}, so replace your resizing, cropping and padding with:\n  resize = torchvision.transforms.Resize(({height}, {width}), PIL.Image.BICUBIC)"
+        "{why}, so replace your resizing, cropping and padding with:\n  resize = torchvision.transforms.Resize(({height}, {width}), PIL.Image.{filter})"
     ))
 }
 
@@ -155,6 +161,16 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], tar
     let storage = found.used().name;
     let id = &view.id;
     let flag = target.flag();
+    if let Some(guess) = found
+        .best_guess
+        .filter(|_| found.joint.is_some() && found.winner == Winner::Reference)
+    {
+        let option = guess.name.format().map_or("files", |_| "format");
+        return format!(
+            "To package the best guess:\n  imgcalc deploy {id} --{option} {}{flag}",
+            guess.name
+        );
+    }
     if found.winner == Winner::Reference {
         let package = |_| format!("Next, package the net:\n  imgcalc deploy {id} --files {storage}{flag}");
         return found.recipes.as_ref().map_or(String::new(), package);

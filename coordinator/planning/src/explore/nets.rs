@@ -94,10 +94,22 @@ impl NetSearchFacts {
         self.candidates.get(self.best?)
     }
 
+    fn is_joint(&self) -> bool {
+        self.candidates.iter().any(|candidate| candidate.format.is_some())
+    }
+
+    /// How the nets are chosen. In a joint search, their order is not random.
+    pub fn algorithm_words(&self) -> String {
+        match self.algorithm {
+            NetAlgorithm::Random {} if self.is_joint() => "shortlisted".into(),
+            algorithm => algorithm.to_string(),
+        }
+    }
+
     /// What the nets are trained on, to follow "on".
     pub fn input_words(&self) -> String {
-        if self.candidates.iter().any(|candidate| candidate.format.is_some()) {
-            "a format for each net".into()
+        if self.is_joint() {
+            "their own formats".into()
         } else {
             self.format.to_string()
         }
@@ -150,7 +162,7 @@ impl NetSearchFacts {
             .any(|candidate| candidate.supernet.is_some());
         let turn = |candidate: &NetCandidate| match candidate.reason.as_ref()? {
             // If a supernet has failed, its nets come after those with scores.
-            Reason::Drawn => Some(if has_supernets { u32::MAX } else { 0 }),
+            Reason::Drawn | Reason::Shortlisted => Some(if has_supernets { u32::MAX } else { 0 }),
             Reason::Promises { rank, .. } | Reason::Shares { rank, .. } => Some(*rank),
             Reason::Predicted { round, .. } => Some(*round),
         };

@@ -8,7 +8,7 @@ use super::{Ended, Results, Stage, nothing_learned, profile};
 use crate::build::Build;
 use crate::explore::{Findings, NetCandidate, NetSearchFacts, NetStatus};
 use crate::performance::is_better_than_guessing;
-use crate::search::{CandidateFacts, Chosen, NetSearch, Point, Spent};
+use crate::search::{CandidateFacts, Chosen, NetSearch, Point, Reason, Spent};
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
@@ -291,7 +291,12 @@ impl Candidates<'_, '_> {
             }
             for Chosen { at, why } in new {
                 let at = fit[*at];
-                self.candidates[at].reason = Some(why.clone());
+                let is_shortlisted = *why == Reason::Drawn && self.candidates[at].format.is_some();
+                self.candidates[at].reason = Some(if is_shortlisted {
+                    Reason::Shortlisted
+                } else {
+                    why.clone()
+                });
                 self.plan_training(at);
             }
             planned += new.len();

@@ -105,7 +105,7 @@ impl Prices {
             }
         }
         for planned in &plan.tasks {
-            if let Some(done) = finished(planned, results).or(running.get(&planned.id).copied()) {
+            if let Some(done) = finished(build, planned, results).or(running.get(&planned.id).copied()) {
                 prices.learn(build, planned, done);
             }
         }
@@ -178,7 +178,9 @@ impl Prices {
         let groups = self.groups(activity, net, stage);
         let known = groups.iter().filter_map(|group| self.evidence.get(group));
         known.fold(1.0, |wider, evidence| {
-            (evidence.real_seconds + wider * EVIDENCE_SECONDS) / (evidence.listed_seconds + EVIDENCE_SECONDS)
+            // Where list prices are far too low, a task that was really long must still count.
+            let weight = EVIDENCE_SECONDS / f64::max(wider, 1.0);
+            (evidence.real_seconds + wider * weight) / (evidence.listed_seconds + weight)
         })
     }
 
@@ -374,12 +376,15 @@ impl Prices {
     }
 }
 
-/// `None` after several attempts, because their times include the wait for a lease to expire.
-fn finished(planned: &Planned, results: &dyn Results) -> Option<PartDone> {
+/// `None` after several attempts, whose times include the wait for a lease to expire. With a budget they do not, and on pre-empted
+/// workers such tasks may be the only long ones.
+fn finished(build: &Build, planned: &Planned, results: &dyn Results) -> Option<PartDone> {
     let ended = results.ended(&planned.id)?;
     let outcome = ended.outcome.as_ref()?;
     let seconds = match &ended.took {
-        Some((_, took)) => (took.spans.len() == 1).then(|| took.device_ms() as f64 / 1e3)?,
+        Some((_, took)) => {
+            (took.spans.len() == 1 || build.limit().is_some()).then(|| took.device_ms() as f64 / 1e3)?
+        }
         None => outcome.trained()?.seconds,
     };
     Some(PartDone { share: 1.0, seconds })

@@ -117,6 +117,8 @@ pub struct Chosen {
 pub enum Reason {
     /// It is the next in the order in which candidates were drawn.
     Drawn,
+    /// It is the next on the shortlist of a joint search.
+    Shortlisted,
     /// It has one of the best scores among the untrained nets.
     Promises {
         by: NetScore,

@@ -82,7 +82,7 @@ fn summary(facts: &NetSearchFacts) -> String {
     };
     format!(
         "<section><h2>Search over nets</h2>\n<p>Algorithm: {}, on <code>{}</code>{within}: {} candidates ({}), {} epochs each; budget: {}.</p>\n{best}</section>\n",
-        escape(&facts.algorithm.to_string()),
+        escape(&facts.algorithm_words()),
         facts.input_words(),
         facts.candidates.len(),
         statuses.join(", "),

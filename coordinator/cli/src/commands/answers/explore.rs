@@ -6,6 +6,7 @@ use crate::show::output::{self, ListOutput};
 use anyhow::bail;
 use comfy_table::Table;
 use imgcalc_client::candidate;
+use imgcalc_client::lead::Summary;
 use imgcalc_client::limits::{LimitArgs, why_none_fits};
 use imgcalc_client::table::costs;
 use imgcalc_client::target::Target;
@@ -84,6 +85,24 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
 
     let query = arguments.limits.query(&answer)?;
+    if let Some(found) = answer
+        .confirmation
+        .as_ref()
+        .filter(|_| answer.is_joint() && !arguments.all)
+    {
+        anyhow::ensure!(
+            query == Query::default(),
+            "build {id} has searched a net for one time budget; for another, run `imgcalc find` with that --time"
+        );
+        if arguments.output.is_text() {
+            let nets = crate::show::net_search::text(&view.build, &view.plan());
+            return output::line(output::sections([lead::of(&answer), nets]));
+        }
+        let summary = Summary::of(&answer).unwrap_or_default();
+        return arguments.output.print(&found.finalists, |_| {
+            output::table(&summary.heads.join(" | "), &summary.rows)
+        });
+    }
     let unverified = answer.unverified(query);
     let mut found = match (arguments.all, query == Query::default()) {
         (true, _) => answer.within(query),

@@ -244,7 +244,10 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         bail!("--latency {allowed}: even the fastest net takes {fastest}, so nothing was written")
     })?;
     let levers = Levers::judge(&order, &delivery, &limit, &steps, !arguments.steps.is_empty());
-    if levers.verdict != Verdict::Holds {
+    let has_no_limit = confirmation.as_ref().is_some_and(|found| found.is_within_time())
+        && !arguments.has_levers()
+        && arguments.lose.is_none();
+    if levers.verdict != Verdict::Holds && !has_no_limit {
         object(&levers)?;
     }
     if arguments.incremental && levers.cascade.is_none() {

@@ -3,7 +3,7 @@
 
 use super::length::{FORWARD_PASSES, Length, epoch_passes, training_of_spec};
 use super::timing::Timings;
-use crate::budget::too_small;
+use crate::budget::{NEW_DIVISION_FACTOR, too_small};
 use crate::build::Build;
 use crate::confirm::Confirm;
 use crate::confirm::joint::SearchKind;
@@ -48,8 +48,9 @@ const WHOLE_TRIALS_MIN: f64 = 5.0;
 /// A link of the chain has this many times fewer epochs than the first training, and an epoch has at least this many images.
 pub(super) const LINK_DIVISOR: u32 = 4;
 const LINK_IMAGES_MIN: u32 = 2_000;
-/// A raise starts a new division if it leaves this many times the time of the last one. Smaller ones train the winner further.
-const NEW_DIVISION_FACTOR: f64 = 2.0;
+/// What starting a training and timing its net take, and what all timings for the shortlist take at least, in seconds.
+const TASK_SECONDS: f64 = 1.5;
+const SHORTLIST_SECONDS: f64 = 12.0;
 
 /// The planned worker seconds for the tasks that end after the one with this order.
 #[derive(Clone, Copy)]
@@ -127,6 +128,7 @@ impl Shares {
         let test_image_seconds = FORWARD_PASSES * pass_seconds;
         let timing_seconds = spent(draft, 0);
         let fixed_seconds = timing_seconds
+            + build.search_nets.as_ref().map_or(0.0, |_| SHORTLIST_SECONDS)
             + least_passes * pass_seconds
             + test_image_seconds * f64::from(request.images.total().min(TEST_IMAGES_MIN));
         let least_seconds = fixed_seconds / FIXED_SHARE_MAX;
@@ -190,7 +192,9 @@ impl Shares {
             .search_nets
             .as_ref()
             .map_or(0, |search| search.trainings() as usize);
-        ((seconds / each).ceil() as usize).max(2).min(most)
+        ((seconds / (each + 2.0 * TASK_SECONDS)).ceil() as usize)
+            .max(2)
+            .min(most)
     }
 
     /// The length of a whole trial, or `None` if the algorithm's epochs do not fit into the time that trials have.
@@ -252,7 +256,7 @@ impl Shares {
             self.search_seconds += timings.spec_fit.map_or(0.0, |_| length.passes() * pass_seconds);
             let mut count = 0;
             for price in &prices {
-                let after = self.search_seconds + length.passes() * price;
+                let after = self.search_seconds + TASK_SECONDS + length.passes() * price;
                 if count > 0 && after > seconds {
                     break;
                 }
@@ -277,7 +281,7 @@ impl Shares {
             .min(usize::from(build.buckets_sampled) * usize::from(build.formats_per_bucket));
         // The first training, its control, any embedding, and the links.
         let trainings = 2.0 + f64::from(build.embedding.is_some()) + links as f64 / f64::from(LINK_DIVISOR);
-        let passes = seconds / trainings / pass_seconds;
+        let passes = (seconds - TASK_SECONDS * (links + 2) as f64) / trainings / pass_seconds;
         let epochs = Length::within(passes, build.images, build.scratch.epochs).epochs;
         let length = Length::with_epochs(passes, build.images, epochs.max(LINK_DIVISOR));
         if length.images.train < build.images.train.min(LINK_IMAGES_MIN) {
@@ -331,15 +335,15 @@ fn allowances(build: &Build, least_seconds: f64) -> Option<(Allowance, Vec<Allow
         after: 0,
     });
     let mut raises = Vec::new();
+    let mut most_seconds = 0.0;
     for grant in grants {
         let allowance = Allowance {
             seconds: PLANNED_SHARE * grant.seconds,
             after: grant.after,
         };
-        let needed = divided.map_or(PLANNED_SHARE * least_seconds, |before| {
-            NEW_DIVISION_FACTOR * before.seconds
-        });
-        if allowance.seconds >= needed {
+        let needed = divided.map_or(least_seconds, |_| NEW_DIVISION_FACTOR * most_seconds);
+        most_seconds = grant.seconds.max(most_seconds);
+        if grant.seconds >= needed {
             divided = Some(allowance);
             raises.clear();
         } else {

@@ -25,13 +25,11 @@ impl JointPlanner<'_, '_> {
             Storage::Files(shrunk_jpeg(build, leader.format)),
         ];
         let starts = storages.map(|storage| (storage, leader.whole.start));
-        let length = match leader.tried.filter(|_| self.joint.time.is_none()) {
-            Some((searched, _)) => searched,
-            None => Length::within(
-                self.passes_left(self.shares.allowance, &leader),
-                build.images,
-                leader.whole.hyper.epochs,
-            ),
+        let passes = self.passes_left(self.shares.allowance, &leader);
+        let length = match leader.tried {
+            // That training is done already, and a shorter one would be worse.
+            Some((searched, _)) if self.joint.time.is_none() || passes < searched.passes() => searched,
+            _ => Length::within(passes, build.images, leader.whole.hyper.epochs),
         };
         let mut finalists = self.train_equally(&leader, length, &starts)?;
         let Some(first) = finalists.first() else {
@@ -83,7 +81,7 @@ impl JointPlanner<'_, '_> {
     }
 
     /// Trains the leader on each storage, of which the format is the first. Returns those that succeeded once all have ended, or none
-    /// if the format failed. If the budget runs out after all, the files are given up.
+    /// if the format failed. If the budget runs out after all, all but the format's first training are given up.
     fn train_equally(
         &mut self,
         leader: &Contestant,
@@ -95,7 +93,7 @@ impl JointPlanner<'_, '_> {
         for &(storage, start) in starts {
             let mut task = on_input(self.draft.build, &length.given_to(&leader.whole), storage.input());
             task.start = start;
-            let wanted = if storage.format().is_some() {
+            let wanted = if storage.format().is_some() && self.images_seen == 0 {
                 self.draft.want(Task::Train(task), Stage::Confirm)
             } else {
                 self.draft
@@ -152,7 +150,10 @@ impl JointPlanner<'_, '_> {
             None => reserved += self.shares.reference_seconds,
         }
         let were_searches_cut = draft.cuts.stages.iter().any(|&stage| stage < Stage::Confirm);
-        if let Some(cutoff) = build.cutoff().filter(|_| were_searches_cut) {
+        if let Some(cutoff) = build
+            .cutoff()
+            .filter(|_| were_searches_cut && allowance.after == self.shares.allowance.after)
+        {
             left = left.min(cutoff.seconds_left);
         }
         left - reserved

@@ -12,12 +12,15 @@ use crate::plan::{Planned, Stage, chain, nets, trials};
 use crate::search::Point;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TaskId, TrainTask};
-use imgcalc_shared::training::Optimizer;
+use imgcalc_shared::training::{Net, Optimizer};
 
 /// AdamW's decay for nets that start from random weights.
 const WEIGHT_DECAY: f64 = 0.05;
 /// Slow searches may shorten the winner's trainings to this share of their plan, before the leader of the group cuts them off.
 const FINALS_SHARE_MIN: f64 = 0.7;
+/// A pretrained net gets few steps in the time of a small net's short training, and then improves faster. So this share of its errors
+/// counts. The value comes from the validation images of one dataset.
+const PRETRAINED_ERROR_SHARE: f64 = 0.7;
 
 /// A net, its format and its settings.
 pub(super) struct Contestant {
@@ -198,6 +201,10 @@ impl JointPlanner<'_, '_> {
                 contestants.push(contestant);
             }
         }
+        // A net that the budget has cut off has shown no reason to replace the user's.
+        if of_spec.is_some() {
+            contestants.retain(|contestant| contestant.tried.is_some());
+        }
         contestants.extend(of_spec);
         self.leader(contestants)
     }
@@ -214,9 +221,19 @@ impl JointPlanner<'_, '_> {
         }
     }
 
-    /// The most accurate; without a time limit, the fastest that is near enough to the reference, if any is.
+    /// The most promising; without a time limit, the fastest that is near enough to the reference, if any is.
     fn leader(&mut self, mut contestants: Vec<Contestant>) -> Option<Contestant> {
-        contestants.sort_by(|a, b| b.accuracy().total_cmp(&a.accuracy()));
+        let build = self.draft.build;
+        let is_pretrained = build.start != Start::Scratch || matches!(build.net, Net::Torchscript { .. });
+        let expected_error = |contestant: &Contestant| {
+            let is_brief = contestant
+                .tried
+                .is_some_and(|(length, _)| length.epochs < build.scratch.epochs);
+            let will_gain =
+                is_pretrained && is_brief && contestant.found_net.is_none() && self.joint.time.is_some();
+            (1.0 - contestant.accuracy()) * if will_gain { PRETRAINED_ERROR_SHARE } else { 1.0 }
+        };
+        contestants.sort_by(|a, b| expected_error(a).total_cmp(&expected_error(b)));
         if self.joint.time.is_none() {
             let reference = self
                 .draft

@@ -53,7 +53,6 @@ impl Run {
         for _ in 0..5_000 {
             let plan = plan(&self.build, &self.results);
             if plan.complete {
-                println!("spent {} s: {:?}", self.seconds, self.build.amendments);
                 assert!(self.seconds <= 1.1 * seconds, "{} of {seconds}", self.seconds);
                 return plan;
             }

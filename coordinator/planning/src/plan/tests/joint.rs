@@ -233,6 +233,24 @@ fn ordinary_files_and_the_net_of_the_spec_win_if_they_are_better() {
 }
 
 #[test]
+fn a_pretrained_net_that_is_a_little_behind_after_a_few_steps_leads() {
+    for is_pretrained in [false, true] {
+        let mut run = Run::new(QUARTER, Some(900.0));
+        if is_pretrained {
+            run.build.start = Start::File(run.build.dataset);
+        }
+        run.accuracy = |task| {
+            Some(if task.net == (Net::Resnet18 {}) {
+                0.73
+            } else {
+                0.77
+            })
+        };
+        assert_eq!(run.confirmation().has_two_recipes(), !is_pretrained);
+    }
+}
+
+#[test]
 fn a_small_budget_is_refused_before_any_training_and_each_raise_continues() {
     let mut run = Run::new(QUARTER, Some(10.0));
     let plan = run.finish();
@@ -279,8 +297,43 @@ fn searches_that_are_cut_off_before_their_first_training_still_end_in_an_answer(
     };
     assert!(run.build.amend(&Amendment::Cutoff(cutoff)));
     let found = run.confirmation();
+    assert!(!found.has_two_recipes());
     assert_eq!(found.joint.unwrap().nets, 0);
     assert!(found.rival.is_some() && run.seconds < 450.0, "{}", run.seconds);
+
+    // A small raise that runs out leaves the answer as it was.
+    run.raise(Limit::of_seconds(1_000.0));
+    assert!(!plan(&run.build, &run.results).complete);
+    let after = run.results.len() as u64;
+    assert!(run.build.amend(&Amendment::Cutoff(Cutoff {
+        scope: CutScope::Choices,
+        after,
+        ..cutoff
+    })));
+    assert_eq!(
+        plan(&run.build, &run.results)
+            .findings
+            .confirmation
+            .unwrap()
+            .finalists,
+        found.finalists
+    );
+}
+
+#[test]
+fn if_the_searches_leave_nothing_the_winner_keeps_the_training_that_it_had_there() {
+    let mut run = Run::new(QUARTER, Some(900.0));
+    run.slowness = 6.0;
+    let findings = run.finish().findings;
+    let winner = Some(findings.confirmation.unwrap().format.task);
+    assert!(
+        findings
+            .nets
+            .unwrap()
+            .candidates
+            .iter()
+            .any(|candidate| candidate.task == winner)
+    );
 }
 
 #[test]

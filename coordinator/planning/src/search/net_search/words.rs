@@ -31,6 +31,7 @@ impl std::fmt::Display for Reason {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Reason::Drawn => f.pad("next in the random order"),
+            Reason::Shortlisted => f.pad("its costs suit the budgets"),
             Reason::Promises { by, score, rank, of } => {
                 write!(f, "rank {rank} of {of} by {by} ")?;
                 match by {

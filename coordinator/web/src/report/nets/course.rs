@@ -53,7 +53,7 @@ pub(super) fn in_turn(facts: &NetSearchFacts) -> String {
     plot.steps(&steps, AREA.right);
     let legend = [
         ("fm", Mark::Dot, "chosen by its score"),
-        ("m", Mark::Dot, "chosen at random"),
+        ("m", Mark::Dot, "chosen without a score"),
         ("best", Mark::Line, "best so far"),
     ];
     let caption = "The marks are the trained nets, in the order in which the search chose them.";
@@ -116,7 +116,7 @@ pub(super) fn promised(facts: &NetSearchFacts) -> String {
 /// The value that led to a net being chosen, and whether that value is an accuracy; `None` if there was no such value.
 fn promise(reason: &Reason) -> Option<(f64, bool)> {
     match reason {
-        Reason::Drawn => None,
+        Reason::Drawn | Reason::Shortlisted => None,
         Reason::Promises { score, .. } => Some((*score, false)),
         Reason::Shares { accuracy, .. } => Some((*accuracy, true)),
         Reason::Predicted { accuracy, .. } => Some(((*accuracy)?, true)),

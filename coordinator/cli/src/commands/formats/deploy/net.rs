@@ -95,6 +95,10 @@ impl Args {
             };
             return Ok((storage, answer.confirmation));
         }
+        ensure!(
+            view.build.joint.is_none() || answer.is_joint(),
+            "build {id} has no answer yet; `imgcalc status {id}` shows why"
+        );
         let confirmed_query = self.limits.confirmed_query(&answer)?;
         if let Some(format) = answer
             .confirmation
