@@ -17,6 +17,8 @@ const MARGIN: f64 = 1.3;
 const ADVISED_MARGIN: f64 = 1.5;
 /// The share of the budget that is also kept back, for small tasks that no forecast knows.
 const CUSHION_SHARE: f64 = 0.02;
+/// A joint search shortens its last trainings to make up for lost time, so its searches reserve only this share of them.
+const JOINT_RESERVE_SHARE: f64 = 0.7;
 /// Everything stops at this share of the budget.
 const HARD_STOP: f64 = 1.05;
 /// Number of tasks that show the speed of a model. The first one also loads it.
@@ -285,6 +287,13 @@ impl Outlook {
         if self.tests_model {
             // All finalists share its tasks, so a part of this test is worth nothing.
             f64::INFINITY
+        } else if self.divides_budget && scope == CutScope::Searches {
+            // After a cutoff, its last trainings would take all that is left, so that rest says nothing about their need.
+            let planned = self
+                .forecast
+                .as_ref()
+                .map_or(rest.seconds, |forecast| forecast.confirm_seconds);
+            self.remaining(now, rest).min(JOINT_RESERVE_SHARE * planned)
         } else if self.divides_budget {
             self.remaining(now, rest)
         } else if scope == CutScope::Searches {

@@ -8,12 +8,12 @@ use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::task::{Files, Input, Outcome, Start, Task, TaskId, TrainTask};
 use imgcalc_shared::training::{InputShape, Net};
 
-use crate::budget::{CutScope, Cutoff, Grant, Limit};
+use crate::budget::{CutScope, Cutoff, Grant, Limit, Spending};
 use crate::build::{Amendment, Build};
 use crate::confirm::joint::SearchKind;
 use crate::confirm::result::{Confirmation, Decision, Winner};
 use crate::plan::rehearsal::{end, took};
-use crate::plan::{Ended, Plan, Readiness, Stage, plan, testing};
+use crate::plan::{Ended, Plan, Readiness, Ruling, Situation, Stage, plan, testing};
 use crate::spec::testing::{parse, surroundings};
 
 const QUARTER: &str = "net.name = 'resnet18'\nsearch.joint.time = '0.25x jpeg'";
@@ -334,6 +334,40 @@ fn if_the_searches_leave_nothing_the_winner_keeps_the_training_that_it_had_there
             .iter()
             .any(|candidate| candidate.task == winner)
     );
+}
+
+#[test]
+fn time_that_a_kill_has_cost_ends_the_searches_only_if_it_is_much() {
+    let mut run = Run::new(QUARTER, Some(900.0));
+    for planned in run.finish().tasks {
+        if !matches!(planned.stage, Stage::Profile | Stage::Columns) {
+            run.results.remove(&planned.id);
+        }
+    }
+    let plan = plan(&run.build, &run.results);
+    let nets = plan.tasks.iter().filter(|planned| planned.stage == Stage::Nets);
+    for (seconds, goes_on) in [(150.0, true), (600.0, false)] {
+        let situation = Situation {
+            build: &run.build,
+            results: &run.results,
+            order: 1_000,
+            spending: Spending {
+                limit: run.build.limit(),
+                seconds,
+                ..Spending::default()
+            },
+            running: Vec::new(),
+            ready: nets.clone().collect(),
+            interrupted_seconds: 0.0,
+            stop_seconds: 2.0,
+        };
+        let ruling = situation.rule(&mut None);
+        assert_eq!(
+            matches!(&ruling, Ruling::Defer(waiting) if 2 * waiting.len() < situation.ready.len()),
+            goes_on,
+            "{seconds}: {ruling:?}"
+        );
+    }
 }
 
 #[test]
