@@ -281,7 +281,7 @@ fn an_impossible_search_over_nets_is_refused_before_any_work() {
         ),
         (
             with("\"resnet_like\", \"mobile_like\"", ""),
-            "search.nets.space.names = []: list resnet_like, mobile_like",
+            "search.nets.space.names = []: list one or more of resnet_like, mobile_like",
         ),
         (with(FORMAT, "1x1-b8-k8-q50"), "search.nets.format = "),
         (searching(&search("name = \"evolution\"", "")), "`random`"),
