@@ -18,6 +18,7 @@ mod shares;
 mod shufflenet_v2;
 mod small_resnet;
 mod stages;
+mod truncated;
 mod walk;
 
 pub use detector::Heads;
@@ -151,6 +152,9 @@ pub fn layers(net: &Net, channels: u16, classes: u16) -> Result<Vec<Layer>, NetE
         Net::MobilenetV4ConvSmall {} => Ok(mobilenet_v4::conv_small(channels, classes)),
         Net::EfficientnetB3 {} => Ok(efficientnet::b3(channels, classes)),
         Net::ShufflenetV2X1_0 {} => Ok(shufflenet_v2::x1_0(channels, classes)),
+        Net::Truncated { whole, stride } => {
+            truncated::layers(&whole.net(), *stride, channels as u16, classes)
+        }
         Net::FasterRcnn(net) | Net::MaskRcnn(net) => Ok(detector::features(net, channels as u16)?.0),
         Net::Torchscript { script } => Err(NetError(format!(
             "the layers of the script {script} are known only when it runs"

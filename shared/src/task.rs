@@ -277,7 +277,7 @@ impl Task {
                 Release::V0_5.when(task.reference_net.is_some()),
             ]),
             Task::Sizes(task) => storages(&task.storages),
-            Task::Proxies(task) => images(task.images),
+            Task::Proxies(task) => images(task.images).max(net(&task.net)),
             Task::Embed(task) => images(task.images).max(V0_3.when(task.embedding.pictures)),
             Task::Supernet(task) => images(task.images).max(E82cca72.when(!task.hyper.measure.is_plain())),
             Task::Score(task) => task.input.release().max(A55b8344.when(task.counts_scored_images)),

@@ -7,6 +7,7 @@ mod hyper;
 mod measure;
 mod representation;
 mod stages;
+mod truncated;
 
 pub use augment::{Augment, CROP_SIZES_MAX, Grid};
 pub use detector::{Backbone, Detector};
@@ -15,6 +16,7 @@ pub use hyper::{Hyper, Optimizer, Precision, Schedule};
 pub use measure::Measure;
 pub use representation::{Normalisation, Representation};
 pub use stages::{MobileStage, ResnetStage};
+pub use truncated::WholeNet;
 
 use crate::release::Release;
 use serde::{Deserialize, Serialize};
@@ -65,6 +67,13 @@ pub enum Net {
     /// ShuffleNet V2 with width 1.0 (Ma et al., "ShuffleNet V2: Practical Guidelines for Efficient CNN
     /// Architecture Design").
     ShufflenetV2X1_0 {},
+    /// The first layers of a published classifier, with an output layer of their own. It can start from the weights of the whole net.
+    Truncated {
+        /// The net that is cut.
+        whole: WholeNet,
+        /// It is cut before the layer that would shrink the pictures by more than this factor.
+        stride: u16,
+    },
     /// Finds boxes (Ren et al., "Faster R-CNN: Towards Real-Time Object Detection with Region Proposal Networks").
     FasterRcnn(Detector),
     /// Finds boxes and masks (He et al., "Mask R-CNN").
@@ -92,6 +101,15 @@ impl Net {
             .when(self.has_anchors())
             .max(Release::V0_3.when(matches!(self, Net::Plain { .. })))
             .max(Release::V0_4.when(matches!(self, Net::MobilenetV4ConvSmall {})))
+            .max(Release::V0_5.when(matches!(self, Net::Truncated { .. })))
+    }
+
+    /// The classifier whose first layers it uses, and whose weights it can start from, if it is a detector or truncated.
+    pub fn backbone(&self) -> Option<Net> {
+        match self {
+            Net::Truncated { whole, .. } => Some(whole.net()),
+            _ => self.detector().map(|detector| detector.backbone.net()),
+        }
     }
 
     /// What users call it if it is a student.
@@ -117,6 +135,7 @@ impl Net {
             Net::MobilenetV4ConvSmall {} => "mobilenet_v4_conv_small",
             Net::EfficientnetB3 {} => "efficientnet_b3",
             Net::ShufflenetV2X1_0 {} => "shufflenet_v2_x1_0",
+            Net::Truncated { .. } => "truncated",
             Net::FasterRcnn(_) => "faster_rcnn",
             Net::MaskRcnn(_) => "mask_rcnn",
             Net::Torchscript { .. } => "torchscript",

@@ -384,22 +384,28 @@ fn baselines(draft: &mut Draft) {
     }
 }
 
-/// A training that starts from the weights of `parent`, or from the build's initial weights. `batch` is
-/// the measured batch size, if it was measured.
-fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u32>) -> Task {
-    let mut task = TrainTask {
+/// The whole training of the spec's net, from the build's initial weights. `batch` is the measured batch size, if it was measured.
+fn training_of_spec(build: &Build, input: Input, batch: Option<u32>) -> TrainTask {
+    TrainTask {
         dataset: build.dataset,
         images: build.images,
         input,
         net: build.net.clone(),
-        hyper: build.hyper(parent.is_some(), batch),
-        start: parent.map_or(build.start, Start::Weights),
+        hyper: build.hyper(false, batch),
+        start: build.start,
         threads: build.threads,
         range: None,
         mix: Vec::new(),
         lessons: None,
-    };
-    if parent.is_some() {
+    }
+}
+
+/// That training as a task, or else the shorter one that starts from the weights of `parent`.
+fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u32>) -> Task {
+    let mut task = training_of_spec(build, input, batch);
+    if let Some(parent) = parent {
+        task.hyper = build.hyper(true, batch);
+        task.start = Start::Weights(parent);
         task.images.train = build.confirm_images();
     }
     if let Input::Encoded(encoding) = input

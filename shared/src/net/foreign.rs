@@ -42,10 +42,10 @@ pub struct WeightsFacts {
 impl WeightsFacts {
     /// Returns an error if a training of this net cannot start from these weights. For a built-in net the
     /// number of classes may differ; its output layer is then initialised from scratch.
-    /// A detector starts from the weights of its backbone.
+    /// A detector or a truncated net starts from the weights of its backbone.
     pub fn serves(&self, net: &Net, channels: u16, classes: u16) -> Result<(), NetError> {
-        if let Some(detector) = net.detector() {
-            return self.serves(&detector.backbone.net(), channels, classes);
+        if let Some(backbone) = net.backbone().filter(|_| self.net != *net) {
+            return self.serves(&backbone, channels, classes);
         }
         if self.net != *net {
             return Err(NetError(format!(

@@ -101,6 +101,19 @@ pub(super) fn side_min(layers: &[Layer], max: u16) -> Option<u16> {
     })
 }
 
+/// The number of first layers that shrink an image by at most this factor, and the channels that they put out.
+pub(super) fn until_stride(layers: &[Layer], input: Extent, stride: u32) -> Result<(usize, u32), NetError> {
+    let mut extent = input;
+    for (count, layer) in layers.iter().enumerate() {
+        let next = pass_layer(layer, extent, &mut 0)?;
+        if next.height * stride < input.height {
+            return Ok((count, extent.channels));
+        }
+        extent = next;
+    }
+    Ok((layers.len(), extent.channels))
+}
+
 fn pass(layers: &[Layer], input: Extent, flops: &mut u64) -> Result<Extent, NetError> {
     layers
         .iter()

@@ -199,6 +199,7 @@ for name in sys.argv[1:]:
             blocks: vec![1, 2],
         });
         for text in [
+            r#"{"name": "truncated", "whole": "resnet18", "stride": 8}"#,
             r#"{"name": "resnet_like", "stem": 8, "stages": [{"width": 8, "depth": 2, "kernel": 3}]}"#,
             r#"{"name": "mobile_like", "stem": 8, "stages": [{"width": 8, "depth": 2, "kernel": 5, "expansion": 3}]}"#,
         ] {

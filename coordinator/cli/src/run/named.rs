@@ -39,6 +39,7 @@ pub(crate) fn words(net: &Net) -> String {
         Net::Plain { width } => format!("{} (width = {width})", net.name()),
         Net::ResnetLike { stem, stages } => staged(net, *stem, stages),
         Net::MobileLike { stem, stages } => staged(net, *stem, stages),
+        Net::Truncated { whole, stride } => format!("truncated {} (stride = {stride})", whole.net().name()),
         Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => {
             let backbone = words(&detector.backbone.net());
             format!("{} on {backbone}, {} proposals", net.name(), detector.proposals)

@@ -254,6 +254,7 @@ fn progress(facts: &NetSearchFacts, plan: &Plan) -> String {
     let trained = facts.count(NetStatus::Trained);
     let all = facts.chosen().len() + facts.trainings_unknown();
     words += &format!(", {trained} of {all} trained for {} epochs", facts.epochs);
+    words += facts.pretrained_words();
     words + &hours_words(facts.budget, facts.wall_seconds, facts.device_seconds)
 }
 

@@ -172,10 +172,11 @@ pub(super) fn nets(facts: &NetSearchFacts, search: &NetSearch) -> String {
         _ => String::new(),
     };
     format!(
-        "{} candidates{of} measured{scored}, {}{fast} trained for {} epochs each ({}{rounds}), on {}",
+        "{} candidates{of} measured{scored}, {}{fast} trained for {} epochs each{} ({}{rounds}), on {}",
         facts.candidates.len(),
         facts.chosen().len(),
         facts.epochs,
+        facts.pretrained_words(),
         facts.algorithm_words(),
         facts.input_words()
     )

@@ -22,7 +22,7 @@ pub struct NetSearchFacts {
     pub wall_seconds: f64,
     /// Seconds of training, summed over all devices.
     pub device_seconds: f64,
-    /// Epochs per training.
+    /// Epochs per training from random weights.
     pub epochs: u32,
     /// Number of candidates with a measured time.
     pub measured: usize,
@@ -39,7 +39,7 @@ pub struct NetSearchFacts {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NetCandidate {
-    /// Its point in the search space.
+    /// Its point in the search space; empty for a truncated net.
     pub point: Point,
     pub net: Net,
     /// Its own format, in a joint search.
@@ -103,6 +103,15 @@ impl NetSearchFacts {
         match self.algorithm {
             NetAlgorithm::Random {} if self.is_joint() => "shortlisted".into(),
             algorithm => algorithm.to_string(),
+        }
+    }
+
+    /// What follows the epochs of a training, if some nets have others.
+    pub fn pretrained_words(&self) -> &'static str {
+        if self.candidates.iter().any(NetCandidate::is_pretrained) {
+            ", or for as much time if pretrained"
+        } else {
+            ""
         }
     }
 
@@ -203,6 +212,11 @@ impl NetSearchFacts {
 }
 
 impl NetCandidate {
+    /// Whether it starts from the weights of the spec's net.
+    pub fn is_pretrained(&self) -> bool {
+        matches!(self.net, Net::Truncated { .. })
+    }
+
     /// A short description, such as `resnet_like w16-d2-k3 w24-d1-k5`.
     pub fn words(&self) -> String {
         net_words(&self.net)
@@ -215,6 +229,7 @@ fn net_words(net: &Net) -> String {
         Net::MobileLike { stages, .. } => stages.iter().map(ToString::to_string).collect(),
         Net::SmallResnet { width, blocks } => vec![format!("of width {width} with blocks {blocks:?}")],
         Net::Plain { width } => vec![format!("of width {width}")],
+        Net::Truncated { whole, stride } => vec![format!("{} with stride {stride}", whole.net().name())],
         Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => {
             vec![format!("on {}", net_words(&detector.backbone.net()))]
         }

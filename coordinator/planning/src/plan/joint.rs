@@ -14,6 +14,7 @@ mod length;
 mod searches;
 mod shortlist;
 mod timing;
+mod truncated;
 
 use super::Trials;
 use super::draft::Draft;

@@ -9,12 +9,11 @@ use crate::build::Build;
 use crate::explore::{Findings, NetCandidate, NetSearchFacts, NetStatus};
 use crate::performance::is_better_than_guessing;
 use crate::search::{CandidateFacts, Chosen, NetSearch, Point, Reason, Spent};
-use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::task::{Input, Outcome, ProxiesTask, Start, SupernetTask, Task, TaskId, TrainTask};
-use imgcalc_shared::training::Hyper;
+use imgcalc_shared::training::{Hyper, Net};
 use std::collections::BTreeMap;
 
 struct Candidates<'d, 'a> {
@@ -24,8 +23,8 @@ struct Candidates<'d, 'a> {
     time_us: Option<f64>,
     spent: Spent,
     format: Format,
-    /// The images and the settings of every training.
-    images: Subset,
+    /// The training of each candidate, if the caller has chosen it.
+    trainings: Vec<Option<TrainTask>>,
     settings: Hyper,
     candidates: Vec<NetCandidate>,
     supernets: Vec<TaskId>,
@@ -55,7 +54,7 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
             .into_iter()
             .filter_map(|point| candidate(build, &search, point, format))
             .collect(),
-        images: build.images,
+        trainings: Vec::new(),
         settings: build.hyper(false, draft.findings.batch),
         draft,
         search,
@@ -79,16 +78,21 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
     complete
 }
 
-/// Plans the search among candidates that have their own formats and times, and are trained like `template`. At least one must be
-/// within `time_us`. Returns whether the search is complete.
+/// Plans the search among candidates that have their own formats and times. Those within `time_us` also have their own
+/// trainings. Returns whether the search is complete.
 pub(super) fn among(
     draft: &mut Draft,
     search: NetSearch,
     timed: Vec<NetCandidate>,
     time_us: f64,
-    template: TrainTask,
+    trainings: Vec<Option<TrainTask>>,
 ) -> bool {
-    let Input::Format(format) = template.input else {
+    let Some(&TrainTask {
+        input: Input::Format(format),
+        ref hyper,
+        ..
+    }) = trainings.iter().flatten().next()
+    else {
         return true;
     };
     let mut candidates = Candidates {
@@ -97,8 +101,8 @@ pub(super) fn among(
         time_us: Some(time_us),
         spent: Spent::default(),
         format,
-        images: template.images,
-        settings: template.hyper,
+        settings: hyper.clone(),
+        trainings,
         candidates: timed,
         supernets: Vec::new(),
     };
@@ -144,8 +148,13 @@ pub(super) fn candidate(
     point: Point,
     format: Format,
 ) -> Option<NetCandidate> {
-    let classes = u16::try_from(build.classes).unwrap_or(u16::MAX);
     let net = search.space.net_like(&point, &build.net)?;
+    untimed(build, point, net, format)
+}
+
+/// The same for a given net.
+pub(super) fn untimed(build: &Build, point: Point, net: Net, format: Format) -> Option<NetCandidate> {
+    let classes = u16::try_from(build.classes).unwrap_or(u16::MAX);
     let counted = facts(&net, build.shape(format), classes).ok()?;
     Some(NetCandidate {
         point,
@@ -339,9 +348,12 @@ impl Candidates<'_, '_> {
     }
 
     fn training(&self, at: usize) -> Task {
+        if let Some(Some(task)) = self.trainings.get(at) {
+            return Task::Train(task.clone());
+        }
         Task::Train(TrainTask {
             dataset: self.draft.build.dataset,
-            images: self.images,
+            images: self.draft.build.images,
             input: self.input(at),
             net: self.candidates[at].net.clone(),
             hyper: self.hyper(self.search.epochs),

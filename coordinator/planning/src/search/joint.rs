@@ -11,7 +11,7 @@ pub struct JointSearch {
     pub time: Option<TimeBudget>,
     /// The epochs of the winner's training, if the budget pays for them.
     pub epochs: u32,
-    /// AdamW's peak learning rate for found nets. They start from random weights, so the spec's rate may not suit them.
+    /// AdamW's peak learning rate for found nets that start from random weights. The spec's rate may not suit them.
     pub learning_rate: f64,
 }
 

@@ -81,12 +81,13 @@ fn summary(facts: &NetSearchFacts) -> String {
         _ => "<p>No net is better than guessing.</p>".to_string(),
     };
     format!(
-        "<section><h2>Search over nets</h2>\n<p>Algorithm: {}, on <code>{}</code>{within}: {} candidates ({}), {} epochs each; budget: {}.</p>\n{best}</section>\n",
+        "<section><h2>Search over nets</h2>\n<p>Algorithm: {}, on <code>{}</code>{within}: {} candidates ({}), {} epochs each{}; budget: {}.</p>\n{best}</section>\n",
         escape(&facts.algorithm_words()),
         facts.input_words(),
         facts.candidates.len(),
         statuses.join(", "),
         facts.epochs,
+        facts.pretrained_words(),
         escape(&facts.budget.to_string()),
     )
 }

@@ -103,7 +103,11 @@ pub(crate) fn read(bytes: &[u8], net: &Net, variables: &[Variable], seed: u64) -
         return fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights);
     }
     let values = arrays(bytes, net).map_err(Refusal::of_weights)?;
-    let values = unwrapped(values, variables.first().map_or("", |variable| &variable.name));
+    let mut values = unwrapped(values, variables.first().map_or("", |variable| &variable.name));
+    if let Net::Truncated { .. } = net {
+        // The file may have the whole net.
+        values.retain(|name, _| variables.iter().any(|variable| variable.name == *name));
+    }
     fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights)
 }
 
@@ -166,7 +170,7 @@ impl Ends {
 fn arrays(bytes: &[u8], net: &Net) -> Result<Values, Refusal> {
     if container::is_sealed(bytes) {
         let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
-        if body.net != *net {
+        if body.net != *net && net.backbone().as_ref() != Some(&body.net) {
             return Err(format!("they belong to {:?}, not to {net:?}", body.net).into());
         }
         values.remove(MEAN);

@@ -114,6 +114,39 @@ fn another_number_of_classes_starts_the_output_layer_from_the_seed() {
 }
 
 #[test]
+fn a_truncated_net_takes_its_layers_from_the_weights_of_the_whole_net() {
+    let whole = Net::ShufflenetV2X1_0 {};
+    let drawn = |net: &Net, seed| -> Values {
+        let variables = net::variables(net, 3, 4).unwrap();
+        let entry = |variable: &Variable| {
+            (
+                variable.name.clone(),
+                (variable.shape.clone(), seeded(variable, seed)),
+            )
+        };
+        variables.iter().map(entry).collect()
+    };
+    let mut stored = drawn(&whole, 1);
+    let truncated = whole.truncated(8).unwrap();
+    let variables = net::variables(&truncated, 3, 4).unwrap();
+    let fresh = drawn(&truncated, 5);
+    let values = read(&plain(&stored), &truncated, &variables, 5).unwrap().values;
+    assert!(values.len() == fresh.len() && values.len() < stored.len());
+    for (name, array) in &values {
+        let source = if name.starts_with("output.") {
+            &fresh
+        } else {
+            &stored
+        };
+        assert_eq!(*array, source[name], "{name}");
+    }
+
+    stored.remove(&variables[1].name);
+    let error = read(&plain(&stored), &truncated, &variables, 5).err().unwrap();
+    assert!(error.to_string().contains("missing variables (1)"), "{error}");
+}
+
+#[test]
 fn what_does_not_fit_is_refused_with_the_reason() {
     let good = values(3, 4);
     let error = refused(&plain(&good), 1, 4);

@@ -1,14 +1,14 @@
 //! How a joint search divides its budget. The reference, the test and the winner's trainings are reserved first, and the searches
 //! share the rest. What a search leaves goes to the winner.
 
-use super::length::{FORWARD_PASSES, Length, epoch_passes, training_of_spec};
+use super::length::{FORWARD_PASSES, Length, epoch_passes};
 use super::timing::Timings;
 use crate::budget::{NEW_DIVISION_FACTOR, too_small};
 use crate::build::Build;
 use crate::confirm::Confirm;
 use crate::confirm::joint::SearchKind;
 use crate::plan::draft::Draft;
-use crate::plan::{Planned, Stage};
+use crate::plan::{Planned, Stage, training_of_spec};
 use crate::search::JointSearch;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
@@ -74,7 +74,7 @@ pub(super) struct Shares {
     pub(super) chain: Option<(Length, Vec<Format>)>,
     /// The number of nets that are trained, and for how long.
     pub(super) nets: Option<(usize, Length)>,
-    /// The mean of those nets, or else that of the spec's.
+    /// The mean of those nets, without pretrained ones if there are others, or else that of the spec's.
     pub(super) pass_seconds: f64,
     pub(super) trials_seconds: f64,
     /// What all searches and each of the winner's trainings are expected to take.
@@ -216,12 +216,27 @@ impl Shares {
         // The candidates have been timed since the reservation.
         let reserved = self.reference_seconds + self.test_seconds;
         self.free_seconds = (self.allowance.seconds - spent(draft, self.allowance.after) - reserved).max(0.0);
-        let prices: Vec<f64> = timings.fitting().map(|(_, pass_seconds)| *pass_seconds).collect();
+        let has_others = timings.fitting().any(|(candidate, _)| !candidate.is_pretrained());
+        let averaged = timings
+            .fitting()
+            .filter(|(candidate, _)| !(has_others && candidate.is_pretrained()));
+        let averaged: Vec<f64> = averaged.map(|(_, pass_seconds)| *pass_seconds).collect();
         self.pass_seconds = match timings.spec_fit {
-            Some((_, of_spec)) if prices.is_empty() => of_spec,
-            _ => prices.iter().sum::<f64>() / prices.len() as f64,
+            Some((_, of_spec)) if averaged.is_empty() => of_spec,
+            _ => averaged.iter().sum::<f64>() / averaged.len() as f64,
         };
         let pass_seconds = self.pass_seconds;
+        // A pretrained net competes for as long as an average one.
+        let prices: Vec<f64> = timings
+            .fitting()
+            .map(|(candidate, price)| {
+                if candidate.is_pretrained() {
+                    pass_seconds
+                } else {
+                    *price
+                }
+            })
+            .collect();
         let seconds = self.for_searches(build, joint, pass_seconds);
         self.final_seconds = self.final_length(build, joint, pass_seconds).passes() * pass_seconds;
 
@@ -252,7 +267,7 @@ impl Shares {
         }
         if !prices.is_empty() {
             let length = self.net_length(build, joint, pass_seconds);
-            // The spec's net competes for as long as an average one.
+            // So does the spec's.
             self.search_seconds += timings.spec_fit.map_or(0.0, |_| length.passes() * pass_seconds);
             let mut count = 0;
             for price in &prices {
@@ -292,7 +307,7 @@ impl Shares {
         self.chain = Some((length, formats));
     }
 
-    fn final_seconds_max(&self) -> f64 {
+    pub(super) fn final_seconds_max(&self) -> f64 {
         (FINAL_SHARE * self.allowance.seconds).min(FINAL_SHARE_OF_REST * self.free_seconds)
     }
 

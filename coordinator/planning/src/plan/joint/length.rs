@@ -1,12 +1,12 @@
 //! The length of a training that may take a given time. Work is counted in passes: one trains on one image.
 
-use crate::build::Build;
 use crate::plan::Results;
+use crate::plan::work::FORWARD_SHARE;
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::task::{Input, TaskId, TrainTask};
+use imgcalc_shared::task::{TaskId, TrainTask};
 
 /// The passes for running a net on an image without training it.
-pub(super) const FORWARD_PASSES: f64 = 0.3;
+pub(super) const FORWARD_PASSES: f64 = FORWARD_SHARE;
 /// Whole epochs are preferred to more epochs on fewer images, if they use this share of the passes.
 const WHOLE_SHARE: f64 = 0.85;
 const IMAGES_MIN: u32 = 32;
@@ -76,20 +76,4 @@ impl Length {
 /// An epoch ends with the validation images.
 pub(super) fn epoch_passes(images: Subset) -> f64 {
     f64::from(images.train) + FORWARD_PASSES * f64::from(images.validation)
-}
-
-/// The whole training of the spec's net. `batch` is the measured batch size, if it was measured.
-pub(super) fn training_of_spec(build: &Build, input: Input, batch: Option<u32>) -> TrainTask {
-    TrainTask {
-        dataset: build.dataset,
-        images: build.images,
-        input,
-        net: build.net.clone(),
-        hyper: build.hyper(false, batch),
-        start: build.start,
-        threads: build.threads,
-        range: None,
-        mix: Vec::new(),
-        lessons: None,
-    }
 }

@@ -2,13 +2,13 @@
 
 use super::JointPlanner;
 use super::division::{LINK_DIVISOR, awaited, spent};
-use super::length::{FORWARD_PASSES, Length, epoch_passes, training_of_spec};
+use super::length::{FORWARD_PASSES, Length, epoch_passes};
 use crate::build::Build;
 use crate::confirm::joint::SearchKind;
 use crate::explore::{Division, NetCandidate};
 use crate::plan::draft::Draft;
 use crate::plan::recipe::with_best_trial;
-use crate::plan::{Planned, Stage, chain, nets, trials};
+use crate::plan::{Planned, Stage, chain, nets, training_of_spec, trials};
 use crate::search::Point;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TaskId, TrainTask};
@@ -36,6 +36,10 @@ pub(super) struct Contestant {
 }
 
 impl Contestant {
+    fn is_pretrained(&self) -> bool {
+        self.whole.start != Start::Scratch || matches!(self.whole.net, Net::Torchscript { .. })
+    }
+
     fn accuracy(&self) -> f64 {
         self.tried.map_or(-1.0, |(_, accuracy)| accuracy)
     }
@@ -134,12 +138,14 @@ impl JointPlanner<'_, '_> {
         let time_us = candidate.time_us.filter(|&us| us <= self.timings.limit_us)?;
         let mut whole = training_of_spec(self.draft.build, Input::Format(format), self.draft.findings.batch);
         whole.net = candidate.net.clone();
-        whole.start = Start::Scratch;
         whole.hyper.epochs = self.joint.epochs;
         whole.hyper.warmup_epochs = whole.hyper.warmup_epochs.min(self.joint.epochs / 2);
-        whole.hyper.optimizer = Optimizer::AdamW;
-        whole.hyper.learning_rate = self.joint.learning_rate;
-        whole.hyper.weight_decay = WEIGHT_DECAY;
+        if !candidate.is_pretrained() {
+            whole.start = Start::Scratch;
+            whole.hyper.optimizer = Optimizer::AdamW;
+            whole.hyper.learning_rate = self.joint.learning_rate;
+            whole.hyper.weight_decay = WEIGHT_DECAY;
+        }
         Some(Contestant {
             whole,
             format,
@@ -151,7 +157,23 @@ impl JointPlanner<'_, '_> {
         })
     }
 
-    /// Trains the candidates equally, and the spec's net for as much time as an average one.
+    /// A contestant's training in the search over nets. Found nets from random weights have the `usual` length. The others get as
+    /// much time as an average one of those.
+    fn search_length(&self, contestant: &Contestant, usual: Length) -> Length {
+        if contestant.found_net.is_some() && !contestant.is_pretrained() {
+            return usual;
+        }
+        let images = self.draft.build.images;
+        let passes = if self.shares.allowance.seconds.is_finite() {
+            usual.images_seen() as f64 * self.shares.pass_seconds / contestant.pass_seconds
+                + FORWARD_PASSES * f64::from(images.validation)
+        } else {
+            f64::INFINITY
+        };
+        Length::within(passes, images, contestant.whole.hyper.epochs)
+    }
+
+    /// Trains the candidates and the spec's net.
     fn nets(&mut self) -> Option<Contestant> {
         let build = self.draft.build;
         let mut of_spec = self.net_of_spec();
@@ -165,27 +187,20 @@ impl JointPlanner<'_, '_> {
                 .best_link(|link| build.shape(link) == build.shape(*format))
                 .unwrap_or(*format);
         }
-        let first = candidates
-            .iter()
-            .find_map(|candidate| self.found_net(candidate, 0.0))?;
+        let training = |(candidate, &price)| {
+            let contestant = self.found_net(candidate, price)?;
+            Some(
+                self.search_length(&contestant, length)
+                    .given_to(&contestant.whole),
+            )
+        };
+        let trainings = candidates.iter().zip(&prices).map(training).collect();
         search.budget.trainings = Some(count as u32);
         search.epochs = length.epochs;
         search.time = self.joint.time;
-        let is_complete = nets::among(
-            self.draft,
-            search,
-            candidates,
-            self.timings.limit_us,
-            length.given_to(&first.whole),
-        );
+        let is_complete = nets::among(self.draft, search, candidates, self.timings.limit_us, trainings);
         if let Some(contestant) = &mut of_spec {
-            let passes = if self.shares.allowance.seconds.is_finite() {
-                length.images_seen() as f64 * self.shares.pass_seconds / contestant.pass_seconds
-                    + FORWARD_PASSES * f64::from(build.images.validation)
-            } else {
-                f64::INFINITY
-            };
-            let length = Length::within(passes, build.images, contestant.whole.hyper.epochs);
+            let length = self.search_length(contestant, length);
             let wanted = self
                 .draft
                 .want(Task::Train(length.given_to(&contestant.whole)), Stage::Nets);
@@ -197,6 +212,7 @@ impl JointPlanner<'_, '_> {
         let mut contestants = Vec::new();
         for (candidate, price) in self.draft.findings.nets.as_ref()?.candidates.iter().zip(prices) {
             if let Some(mut contestant) = self.found_net(candidate, price) {
+                let length = self.search_length(&contestant, length);
                 self.record(&mut contestant, length, candidate.task);
                 contestants.push(contestant);
             }
@@ -224,13 +240,11 @@ impl JointPlanner<'_, '_> {
     /// The most promising; without a time limit, the fastest that is near enough to the reference, if any is.
     fn leader(&mut self, mut contestants: Vec<Contestant>) -> Option<Contestant> {
         let build = self.draft.build;
-        let is_pretrained = build.start != Start::Scratch || matches!(build.net, Net::Torchscript { .. });
         let expected_error = |contestant: &Contestant| {
             let is_brief = contestant
                 .tried
                 .is_some_and(|(length, _)| length.epochs < build.scratch.epochs);
-            let will_gain =
-                is_pretrained && is_brief && contestant.found_net.is_none() && self.joint.time.is_some();
+            let will_gain = contestant.is_pretrained() && is_brief && self.joint.time.is_some();
             (1.0 - contestant.accuracy()) * if will_gain { PRETRAINED_ERROR_SHARE } else { 1.0 }
         };
         contestants.sort_by(|a, b| expected_error(a).total_cmp(&expected_error(b)));

@@ -3,6 +3,7 @@
 
 use super::division::Shares;
 use super::shortlist::{Costs, Pair, Shortlist};
+use super::truncated;
 use crate::build::Build;
 use crate::explore::NetCandidate;
 use crate::plan::draft::Draft;
@@ -120,6 +121,12 @@ impl Timings {
             if self.fitting().next().is_none() {
                 self.time_candidates(draft, joint, &shortlist, shortlist.fastest())?;
             }
+            // Candidates are trained in this order. The best one from random weights comes after two pretrained ones.
+            let pretrained = truncated::candidates(draft, joint, self, shares)?;
+            for (place, candidate) in [0, 1, 3].into_iter().zip(pretrained) {
+                self.candidates
+                    .insert(place.min(self.candidates.len()), candidate);
+            }
         }
         if self.spec_fit.is_some() || self.fitting().next().is_some() {
             return Some(());
@@ -182,7 +189,7 @@ impl Timings {
         let search = build.search_nets.as_ref()?;
         // If the build has moved to other hardware meanwhile, the limit is measured there again.
         let outcomes = measure(draft, |class| {
-            let of_spec = inference(build, &build.net, build.reference(), &self.sizes, class);
+            let of_spec = self.inference_of_spec(build, class);
             let of_pairs = pairs
                 .iter()
                 .map(|&pair| self.inference_from(build, shortlist.net(pair), pair.size, class));
@@ -222,6 +229,10 @@ impl Timings {
         Some(())
     }
 
+    pub(super) fn inference_of_spec(&self, build: &Build, class: &str) -> Task {
+        inference(build, &build.net, build.reference(), &self.sizes, class)
+    }
+
     /// Times a net at one of the sizes, and at the next smaller ones.
     fn inference_from(&self, build: &Build, net: &Net, size: usize, class: &str) -> Task {
         let formats = self.sizes[size..].iter().copied().take(1 + SMALLER_SIZES);
@@ -251,7 +262,7 @@ pub(super) fn shrunk_jpeg(build: &Build, format: Format) -> Files {
 }
 
 /// `times_us` are those of the spec's net on the reference, and then on each size.
-fn limit_us(joint: JointSearch, times_us: &[f64]) -> f64 {
+pub(super) fn limit_us(joint: JointSearch, times_us: &[f64]) -> f64 {
     let references = References::among(times_us[1..].iter().copied(), std::iter::once(times_us[0]));
     joint
         .time
@@ -260,7 +271,10 @@ fn limit_us(joint: JointSearch, times_us: &[f64]) -> f64 {
 }
 
 /// Plans timings on one hardware class. Returns their outcomes once all have ended.
-fn measure<'a>(draft: &mut Draft<'a>, tasks: impl Fn(&str) -> Vec<Task>) -> Option<Vec<Option<&'a Outcome>>> {
+pub(super) fn measure<'a>(
+    draft: &mut Draft<'a>,
+    tasks: impl Fn(&str) -> Vec<Task>,
+) -> Option<Vec<Option<&'a Outcome>>> {
     let class = draft.class_for(draft.build.class(), &tasks);
     let wanted: Vec<_> = tasks(class)
         .into_iter()
@@ -272,7 +286,7 @@ fn measure<'a>(draft: &mut Draft<'a>, tasks: impl Fn(&str) -> Vec<Task>) -> Opti
         .collect()
 }
 
-fn inference(build: &Build, net: &Net, files: Files, formats: &[Format], class: &str) -> Task {
+pub(super) fn inference(build: &Build, net: &Net, files: Files, formats: &[Format], class: &str) -> Task {
     let formats = formats.iter().copied().map(Storage::Format);
     Task::ProfileAlternating(AlternatingTask {
         dataset: build.dataset,
@@ -285,7 +299,7 @@ fn inference(build: &Build, net: &Net, files: Files, formats: &[Format], class: 
     })
 }
 
-fn steps(build: &Build, net: &Net, shape: InputShape, batch: Option<u32>, class: &str) -> Task {
+pub(super) fn steps(build: &Build, net: &Net, shape: InputShape, batch: Option<u32>, class: &str) -> Task {
     // On a CPU, large images are timed in small batches: a single step of the usual size can take many seconds.
     let timed_images = 2 * build.batch as usize * build.pixel_shape().values() / shape.values();
     Task::ProfileTraining(StepsTask {
@@ -306,7 +320,7 @@ fn steps(build: &Build, net: &Net, shape: InputShape, batch: Option<u32>, class:
 }
 
 /// The median time for each storage.
-fn times_us(outcome: Option<&Outcome>) -> Option<Vec<f64>> {
+pub(super) fn times_us(outcome: Option<&Outcome>) -> Option<Vec<f64>> {
     let Outcome::ProfileFinalists(times) = outcome? else {
         return None;
     };
@@ -318,7 +332,7 @@ fn times_us(outcome: Option<&Outcome>) -> Option<Vec<f64>> {
     Some(times.rows.iter().map(median).collect())
 }
 
-fn pass_seconds(outcome: Option<&Outcome>) -> Option<f64> {
+pub(super) fn pass_seconds(outcome: Option<&Outcome>) -> Option<f64> {
     let Outcome::ProfileTraining { rows } = outcome? else {
         return None;
     };

@@ -240,14 +240,45 @@ fn a_pretrained_net_that_is_a_little_behind_after_a_few_steps_leads() {
             run.build.start = Start::File(run.build.dataset);
         }
         run.accuracy = |task| {
-            Some(if task.net == (Net::Resnet18 {}) {
-                0.73
-            } else {
-                0.77
+            Some(match task.net {
+                Net::Resnet18 {} => 0.73,
+                Net::Truncated { .. } => 0.7,
+                _ => 0.77,
             })
         };
         assert_eq!(run.confirmation().has_two_recipes(), !is_pretrained);
     }
+}
+
+#[test]
+fn a_truncated_net_competes_with_the_weights_and_settings_of_the_spec() {
+    let side = |budget| {
+        let mut run = Run::new(QUARTER, Some(budget));
+        run.build.start = Start::File(run.build.dataset);
+        run.accuracy =
+            |task| Some(0.7 + 0.1 * f64::from(matches!(task.net, Net::Truncated { stride: 8, .. })));
+        let found = run.confirmation();
+        assert!(run.seconds < budget && found.used().speed.speedup >= 4.0);
+        let used = found.recipes.unwrap().used;
+        assert_eq!(used.found_net.unwrap(), "truncated resnet18 with stride 8");
+        let plan = run.finish();
+        let nets = plan.findings.nets.as_ref().unwrap();
+        let searched = nets.candidates.iter().filter_map(|candidate| candidate.task);
+        for id in searched.chain([used.task, found.rival.unwrap().task]) {
+            let task = training(&plan, id);
+            let is_truncated = matches!(task.net, Net::Truncated { .. });
+            assert_eq!(task.start == run.build.start, is_truncated);
+            assert_eq!(
+                task.hyper.learning_rate == run.build.scratch.learning_rate,
+                is_truncated
+            );
+        }
+        found.format.size.height
+    };
+    assert!(
+        side(100.0) < side(900.0),
+        "a small budget affords only smaller pictures"
+    );
 }
 
 #[test]

@@ -85,9 +85,7 @@ impl Named {
                 return Ok((!facts.adapts).then_some(facts.channels));
             }
         };
-        let net = &net
-            .detector()
-            .map_or(net.clone(), |detector| detector.backbone.net());
+        let net = &net.backbone().unwrap_or(net.clone());
         let published = match net {
             Net::Resnet18 {} => Some("timm/resnet18.a1_in1k"),
             Net::Resnet50 {} => Some("timm/resnet50.a1_in1k"),
