@@ -58,7 +58,10 @@ fn with_chapter(file: &str, section: Option<&str>, run: &Run) -> String {
     let mut chapters: Vec<String> = file.split(HEAD).map(String::from).collect();
     let is_it = |old: &&mut String| {
         section.is_none_or(|name| {
-            old.lines().next() == Some(name) || old.contains(&format!("SECTIONS={name}`:"))
+            old.lines()
+                .next()
+                .is_some_and(|heading| heading.eq_ignore_ascii_case(name))
+                || old.contains(&format!("SECTIONS={name}`:"))
         })
     };
     match chapters.iter_mut().skip(1).find(is_it) {
