@@ -318,6 +318,9 @@ fn two_budgets_give_a_package_with_the_printed_accuracy() {
     search["hyper"]["budget"]["epochs"] = 5.into();
     std::fs::write(&path, spec.to_string()).unwrap();
 
+    let planned = ask(&["plan", path.to_str().unwrap(), "--size=32x32"]).ok();
+    assert!(planned.stdout.contains("jpeg-source"), "{}", planned.stdout);
+
     let answer = ask(&["build", path.to_str().unwrap(), "--json"]).json();
     let found = &answer["confirmation"];
     for stage in ["formats", "nets", "trials"] {

@@ -24,7 +24,7 @@ use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::space::Infeasible;
-use imgcalc_shared::task::Task;
+use imgcalc_shared::task::{Files, Task};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use summary::ResolvedBudget;
@@ -338,7 +338,12 @@ pub fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts
         channels: 3,
         classes: 10,
         splits,
-        has_jpeg_files: false,
+        has_jpeg_files: spec
+            .baselines
+            .files
+            .iter()
+            .flatten()
+            .any(|files| matches!(files, Files::Source | Files::SourceScaled)),
         source: SourceFacts {
             size: spec.model.as_ref().map(|_| size),
             has_originals: true,

@@ -15,6 +15,8 @@ const UNITS: [(&[&str], f64); 4] = [
     (&["d", "day", "days"], 86_400.0),
 ];
 const SIGNS: [(&str, &str); 3] = [("$", "USD"), ("€", "EUR"), ("£", "GBP")];
+/// These look like the code of a currency, but someone who writes them means something else.
+const NO_CURRENCIES: [&str; 9] = ["CPU", "GPU", "TPU", "MIB", "GIB", "TIB", "WKS", "MOS", "YRS"];
 
 /// The most that a build may spend.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -151,7 +153,8 @@ fn money(text: &str) -> Option<Limit> {
         .iter()
         .find(|(sign, code)| name == *sign || name.eq_ignore_ascii_case(code));
     let code: [u8; 3] = known.map_or(name, |(_, code)| code).as_bytes().try_into().ok()?;
-    code.iter().all(u8::is_ascii_uppercase).then_some(Limit {
+    let is_currency = code.iter().all(u8::is_ascii_uppercase) && !NO_CURRENCIES.contains(&name);
+    is_currency.then_some(Limit {
         amount,
         currency: Some(code),
     })
@@ -234,7 +237,9 @@ mod tests {
             (&["0h", "$0"], "must be above 0"),
             (&["99999999999h"], "is above"),
             (
-                &["", "h", "-1h", "1,5h", "30ms", "1h30", "30mni", "$5h", "$1,000"],
+                &[
+                    "", "h", "-1h", "1,5h", "30ms", "1h30", "30mni", "$5h", "$1,000", "2GPU",
+                ],
                 "is not a budget",
             ),
         ] {

@@ -144,6 +144,8 @@ impl Shown {
     }
 }
 
+const PNG_FILES: &str = "PNG files";
+
 /// A table without the columns that say nothing, and how to read it.
 pub(super) fn table(levers: &Levers) -> String {
     let has_int8 = levers.rows.iter().any(|row| row.precision == Precision::Int8);
@@ -183,6 +185,10 @@ pub(super) fn table(levers: &Levers) -> String {
         text += "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.\n\
              They leave out reading, and are compared with those of the spec's net.";
     }
+    if name(levers.reference) == PNG_FILES {
+        text +=
+            "\nThe PNG files are encoded from the imported pixels; your own files may be smaller or larger.";
+    }
     if headings.contains(&">difference") {
         let reference = name(levers.reference);
         text += &format!(
@@ -206,7 +212,7 @@ fn row_name(row: &Row) -> String {
 fn name(input: Storage) -> String {
     match input {
         Storage::Files(files) if files.is_whole_jpeg() => "JPEG files".into(),
-        Storage::Files(files) if files.input() == Input::Pixels => "PNG files".into(),
+        Storage::Files(files) if files.input() == Input::Pixels => PNG_FILES.into(),
         Storage::Files(files) => files.to_string(),
         Storage::Format(_) => "the format".into(),
     }
