@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::rehearsal::{Unrehearsed, end, prepare, took};
 use super::{Planned, Prices, Stage, Trials, plan};
 use crate::build::{Build, Width};
+use crate::search::Algorithm;
 
 /// Workers are useful until a build takes at most this multiple of its longest sequence.
 const NEARLY: f64 = 1.1;
@@ -73,6 +74,7 @@ struct Running {
 impl Scaling {
     /// Speed-ups are against the plan for one worker, so work that only a wide plan does is no gain.
     pub fn of(build: &Build, prices: &Prices, stop: &dyn Fn() -> bool) -> Result<Scaling, Unrehearsed> {
+        let build = &with_random_trials(build);
         let run = |task: &Task| prices.run(build, task);
         let epoch = prices.epoch(build);
         let unlimited = |width| Timeline::of(&build.clone().on_workers(width), usize::MAX, &run, stop);
@@ -98,6 +100,17 @@ impl Scaling {
             cost_longest: widest.longest / epoch,
         })
     }
+}
+
+/// Fitting a Gaussian process for each trial would take most of a simulation's time. Random points are promoted by the same rule.
+fn with_random_trials(build: &Build) -> Build {
+    let mut build = build.clone();
+    if let Some(trials) = &mut build.search_hyper
+        && let Algorithm::Bayes { eta } = trials.search.algorithm
+    {
+        trials.search.algorithm = Algorithm::Asha { eta };
+    }
+    build
 }
 
 impl Timeline {
