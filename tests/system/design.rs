@@ -321,7 +321,11 @@ fn two_budgets_give_a_package_with_the_printed_accuracy() {
     let planned = ask(&["plan", path.to_str().unwrap(), "--size=32x32"]).ok();
     assert!(planned.stdout.contains("jpeg-source"), "{}", planned.stdout);
 
-    let answer = ask(&["build", path.to_str().unwrap(), "--json"]).json();
+    let built = ask(&["build", path.to_str().unwrap(), "--json"]);
+    for misleading in ["and its weights", "other budgets"] {
+        assert!(!built.stderr.contains(misleading), "{}", built.stderr);
+    }
+    let answer = built.json();
     let found = &answer["confirmation"];
     for stage in ["formats", "nets", "trials"] {
         assert!(number(&found["joint"], stage) >= 2.0, "{found:#}");
@@ -401,6 +405,7 @@ fn find_refuses_bad_options_before_it_imports_anything() {
         (&["nowhere"][..], "cannot import nowhere"),
         (&["my photos", "--net=vgg"], "write one of resnet18"),
         (&["my photos", "--lose=0%"], "confirm.lose"),
+        (&["my photos", "--time=5", "--budget=1h"], "5 has no unit"),
         (&["my photos", "--name=a/b"], "--name"),
         (&["my photos", NET, "--size=37"], "design.block"),
         (

@@ -233,7 +233,9 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
     if plan.has_learned_nothing(&view.build) {
         note!("{LEARNED_NOTHING}");
     }
-    if let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
+    // A joint search answers one budget, and trains its winner again after the search over nets.
+    let is_joint = view.build.joint.is_some();
+    if !is_joint && let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
         note!(
             "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best}{}",
             target.flag()
@@ -248,10 +250,8 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
     if view.quarantined().next().is_some() {
         note!("tasks were abandoned; `imgcalc logs {build}` shows why");
     }
-    note!(
-        "the whole answer, and other budgets: imgcalc explore {build}{}",
-        target.flag()
-    );
+    let more = if is_joint { "" } else { ", and other budgets" };
+    note!("the whole answer{more}: imgcalc explore {build}{}", target.flag());
 }
 
 /// The command that stores the dataset of a build in the format that is appended to it.

@@ -28,6 +28,12 @@ pub(crate) fn text(build: &Build, plan: &Plan) -> String {
         };
     };
     let mut summary = vec![("nets", words(facts)), ("", progress(facts, plan))];
+    if build.joint.is_some() {
+        summary.push((
+            "",
+            "times and their limit are from the first timing; the spec's own net is not listed".into(),
+        ));
+    }
     summary.extend(best_words(facts).map(|words| ("best", words)));
     let mut rest: Vec<(usize, &NetCandidate)> = facts.candidates.iter().enumerate().collect();
     rest.retain(|(_, candidate)| candidate.accuracy.is_none());

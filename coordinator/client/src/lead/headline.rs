@@ -130,7 +130,10 @@ pub(super) fn basis(found: &Confirmation) -> String {
     };
     let groups = found
         .groups
-        .map_or(String::new(), |groups| format!(" in {groups} groups"));
+        .filter(|&groups| groups < found.images as usize)
+        .map_or(String::new(), |groups| {
+            format!(" in {} groups", grouped(groups as u64))
+        });
     let net = if found.model.is_some() {
         "your model as it is"
     } else if found.joint.is_some() {

@@ -106,7 +106,7 @@ pub(crate) struct Args {
     ///
     /// Write 200us, or '0.25x jpeg' for a quarter of what --net takes on your files. One build searches formats, nets and
     /// hyper-parameters, as far as --budget pays for them.
-    #[arg(long, value_name = "TIME", value_parser = units::parse_time, requires = "budget", conflicts_with_all = ["model", "faster", "goal"])]
+    #[arg(long, value_name = "TIME", requires = "budget", conflicts_with_all = ["model", "faster", "goal"])]
     time: Option<TimeBudget>,
     /// Most worker time or money to spend, such as 30min or 50USD.
     ///

@@ -74,7 +74,7 @@ pub(crate) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
     value["budgets"] = json!(budgets);
     arguments.output.print(&value, |_| output::facts(found.facts))?;
     note!(
-        "What is trained depends on measured times and accuracies; the cost is estimated with made-up ones."
+        "What is trained depends on the times and accuracies that the build measures; this plan assumes them."
     );
     Ok(())
 }
