@@ -319,7 +319,7 @@ fn two_budgets_give_a_package_with_the_printed_accuracy() {
     std::fs::write(&path, spec.to_string()).unwrap();
 
     let planned = ask(&["plan", path.to_str().unwrap(), "--size=32x32"]).ok();
-    assert!(planned.stdout.contains("jpeg-source"), "{}", planned.stdout);
+    assert!(planned.stdout.contains("shortlisted"), "{}", planned.stdout);
 
     let built = ask(&["build", path.to_str().unwrap(), "--json"]);
     for misleading in ["and its weights", "other budgets"] {
