@@ -242,10 +242,7 @@ fn at_most(found: &Speedup) -> String {
 }
 
 fn tested(found: &Speedup, kind: &str) -> String {
-    let groups = found.groups.filter(|&groups| groups < found.images as usize);
-    let groups = groups.map_or(String::new(), |groups| {
-        format!(" in {} groups", grouped(groups as u64))
-    });
+    let groups = super::headline::in_groups(found.images, found.groups);
     format!("{} {kind} images{groups}", grouped(found.images.into()))
 }
 

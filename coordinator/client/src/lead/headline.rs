@@ -122,18 +122,21 @@ fn what_changes(found: &Confirmation) -> String {
     part.map_or("the answers".into(), |part| format!("{part} on average"))
 }
 
+/// What follows a number of images, if some of them share a group.
+pub(super) fn in_groups(images: u32, groups: Option<usize>) -> String {
+    let groups = groups.filter(|&groups| groups < images as usize);
+    groups.map_or(String::new(), |groups| {
+        format!(" in {} groups", grouped(groups as u64))
+    })
+}
+
 pub(super) fn basis(found: &Confirmation) -> String {
     let images = if found.unseen {
         "unseen images"
     } else {
         "images that were also used to choose"
     };
-    let groups = found
-        .groups
-        .filter(|&groups| groups < found.images as usize)
-        .map_or(String::new(), |groups| {
-            format!(" in {} groups", grouped(groups as u64))
-        });
+    let groups = in_groups(found.images, found.groups);
     let net = if found.model.is_some() {
         "your model as it is"
     } else if found.joint.is_some() {
