@@ -121,7 +121,7 @@ impl Timings {
             if self.fitting().next().is_none() {
                 self.time_candidates(draft, joint, &shortlist, shortlist.fastest())?;
             }
-            // Candidates are trained in this order. The best one from random weights comes after two pretrained ones.
+            // The budget pays for candidates in this order. The best one from random weights comes after two pretrained ones.
             let pretrained = truncated::candidates(draft, joint, self, shares)?;
             for (place, candidate) in [0, 1, 3].into_iter().zip(pretrained) {
                 self.candidates
