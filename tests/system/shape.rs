@@ -8,14 +8,15 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 24] = [
+const ARROWS: [(&str, &str); 25] = [
     ("shared", ""),
     ("shared/codec", "shared"),
     ("shared/native", "shared codec"),
     ("shared/infer", "shared codec native"),
     ("shared/program", "shared"),
     ("shared/version", ""),
-    ("shared/data", "shared codec native program"),
+    ("shared/store", "shared codec native program"),
+    ("shared/data", "shared codec native program store"),
     ("shared/bindings/c", "shared codec"),
     ("shared/bindings/python", "shared codec data infer"),
     ("shared/bindings/wasm", "shared codec"),
@@ -315,13 +316,18 @@ fn check_order_of_modules(source: &Path) {
 }
 
 #[test]
-fn the_parts_of_the_data_crate_use_only_those_below_them() {
+fn the_parts_of_the_store_and_data_crates_use_only_those_below_them() {
     let parts = [
-        "base", "files", "dataset", "sources", "labels", "loader", "import", "pass", "convert", "predict",
+        "base", "files", "dataset", "loader", "sources", "labels", "import", "pass", "convert", "predict",
         "upkeep",
     ];
     for (place, part) in parts.iter().enumerate() {
-        let folder = root().join("shared/data/src").join(part);
+        let source = if place < 4 {
+            "shared/store/src"
+        } else {
+            "shared/data/src"
+        };
+        let folder = root().join(source).join(part);
         let files = sources(&folder, &["rs"])
             .into_iter()
             .chain([folder.with_extension("rs")]);

@@ -1,39 +1,34 @@
-//! Stores datasets, columns and files in an object store, and imports images into it. Works without libtorch.
+//! Reads sources of images, and turns them into datasets, files or tables of answers. Works without libtorch.
 //!
-//! The data path: object store → verified ranges → decoded integers. This crate knows nothing about training.
+//! It re-exports the stores, datasets, image files and loader of [`imgcalc_store`]. This crate knows nothing about training.
 //!
-//! Each part uses only those on its own line and below:
+//! Each part uses only those below it:
 //!
 //! ```text
 //! upkeep             verify, inspect, statistics, space, export
 //! predict            a source to a table of answers
 //! convert            a source to files or columns
 //! pass               the rounds, units and notes in which processes share such work
-//! loader, import     columns to batches; samples to a dataset
+//! import             samples to a dataset
 //! labels             folders, tables and annotations to a list of samples
 //! sources            the files in folders, stores and containers
-//! dataset            its record, pixels and columns
-//! files, base        ordinary image files; stores, credentials and the cache
 //! ```
 //!
 //! Everything that is read is checked: a damaged or missing object results in a
 //! [`imgcalc_shared::task::Failure`] that names it.
 
-mod base;
 pub mod convert;
-pub mod dataset;
-pub mod files;
 pub mod import;
 mod in_order;
 mod labels;
-pub mod loader;
-mod observer;
 pub mod pass;
 pub mod predict;
 #[cfg(test)]
 mod sequences;
 mod sources;
 mod upkeep;
+
+use imgcalc_store::{base, observer};
 
 pub use base::cache::{Cache, CacheError};
 pub use base::reach::Reach;
@@ -42,6 +37,7 @@ pub use dataset::{append, columns, pixels, sizes};
 pub use files::decode::decode;
 pub use files::encode::encode;
 pub use files::{baseline, decode, encode, image_file, local_files, npy};
+pub use imgcalc_store::{dataset, files, loader};
 pub use import::import;
 pub use labels::{Form, FormRow, class_names, prompts};
 pub use observer::{Observer, Progress};

@@ -40,10 +40,9 @@ pub fn start(name: &str) {
     // The Parquet library panics on some damaged files, and the importer turns that into an error.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if panic
-            .location()
-            .is_some_and(|place| place.file().contains("shared/data/"))
-        {
+        if panic.location().is_some_and(|place| {
+            place.file().contains("shared/data/") || place.file().contains("shared/store/")
+        }) {
             report(panic);
         }
     }));

@@ -1,0 +1,281 @@
+//! What an image file holds beside the pixels of its first picture. Only AVIF files are decoded for that.
+
+use super::{avif, image_file};
+use exif::{Exif, In, Tag, Value};
+use image::metadata::Orientation;
+use image::{ImageDecoder, ImageFormat, ImageReader};
+use imgcalc_shared::format::Size;
+use serde::{Deserialize, Serialize};
+use std::io::Cursor;
+
+#[derive(Default)]
+pub struct Metadata {
+    /// Width and height as they are stored.
+    sides: Option<[u32; 2]>,
+    orientation: Option<Orientation>,
+    pub capture: Capture,
+    pub has_profile: bool,
+    pub has_alpha: bool,
+    pub is_deep: bool,
+    pub has_more_pictures: bool,
+    /// EXIF, XMP, IPTC or comments.
+    pub has_tags: bool,
+}
+
+/// When and where a picture was taken. The field names are part of the public interface.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Capture {
+    /// ISO 8601, with a zone only if the camera states one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time: Option<String>,
+    /// Degrees north and east.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    latitude: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    longitude: Option<f64>,
+    /// Metres above the sea.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    altitude: Option<f64>,
+    /// The XMP packet, if it states a time or a place that EXIF does not, or a drone's position.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    xmp: Option<String>,
+    /// GeoTIFF's tags, by their numbers.
+    #[serde(skip_serializing_if = "serde_json::Map::is_empty")]
+    geotiff: serde_json::Map<String, serde_json::Value>,
+}
+
+impl Metadata {
+    /// As much as can be read. The start of a JPEG or PNG file is enough for its size.
+    pub fn of(file: &[u8]) -> Metadata {
+        let read = || {
+            let mut found = Metadata::default();
+            match image::guess_format(file) {
+                Ok(ImageFormat::Jpeg) => found.read_jpeg(file),
+                Ok(ImageFormat::Png) => found.read_png(file),
+                format => found.read_other(file, format.ok()),
+            };
+            found
+        };
+        std::panic::catch_unwind(read).unwrap_or_default()
+    }
+
+    /// Whether a decoder turns or mirrors the picture.
+    pub fn is_turned(&self) -> bool {
+        self.orientation
+            .is_some_and(|own| own != Orientation::NoTransforms)
+    }
+
+    /// The size of the upright picture.
+    pub fn size(&self) -> Option<Size> {
+        let mut sides = self.sides.filter(|sides| !sides.contains(&0))?;
+        if self.orientation.is_some_and(|own| own.to_exif() > 4) {
+            sides.reverse();
+        }
+        let [width, height] = sides;
+        Some(Size { height, width })
+    }
+
+    fn read_jpeg(&mut self, file: &[u8]) -> Option<()> {
+        let mut rest = file;
+        let mut sides = None;
+        loop {
+            rest = &rest[memchr::memchr(0xff, rest)? + 1..];
+            let &[marker, high, low] = rest.first_chunk()?;
+            if matches!(marker, 0 | 1 | 0xd0..=0xd8 | 0xff) {
+                continue;
+            }
+            let body = rest.get(3..1 + usize::from(u16::from_be_bytes([high, low])))?;
+            rest = &rest[3 + body.len()..];
+            match marker {
+                // Only now is the orientation certain.
+                0xda => {
+                    self.sides = sides;
+                    return Some(());
+                }
+                0xc0..=0xc3 | 0xc9..=0xcb => {
+                    let &[_, a, b, c, d] = body.first_chunk()?;
+                    sides = Some([[c, d], [a, b]].map(|side| u16::from_be_bytes(side).into()));
+                }
+                0xe1 if let Some(exif) = body.strip_prefix(b"Exif\0\0") => {
+                    self.orientation = self.orientation.or(Orientation::from_exif_chunk(exif));
+                    self.read_exif(|reader| reader.read_raw(exif.into()));
+                }
+                0xe1 => self.read_xmp(body),
+                0xe2 if body.starts_with(b"ICC_PROFILE") => self.has_profile = true,
+                0xe2..=0xed | 0xfe => self.has_tags = true,
+                _ => {}
+            }
+        }
+    }
+
+    fn read_png(&mut self, file: &[u8]) -> Option<()> {
+        let number = |bytes: &[u8], at: usize| Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
+        let mut rest = file.get(8..)?;
+        self.is_deep = *rest.get(16)? == 16;
+        self.has_alpha = rest.get(17)? & 4 != 0;
+        loop {
+            let kind = rest.get(4..8)?;
+            if kind == b"IDAT" {
+                self.sides = Some([number(file, 16)?, number(file, 20)?]);
+            }
+            let body = rest.get(8..8 + number(rest, 0)? as usize)?;
+            match kind {
+                b"eXIf" => {
+                    // Decoders do not look behind the pixels.
+                    if self.sides.is_none() {
+                        self.orientation = Orientation::from_exif_chunk(body);
+                    }
+                    self.read_exif(|reader| reader.read_raw(body.into()));
+                }
+                b"tRNS" => self.has_alpha = true,
+                b"iCCP" => self.has_profile = true,
+                b"acTL" => self.has_more_pictures = number(body, 0)? > 1,
+                b"tEXt" | b"iTXt" | b"zTXt" => self.read_xmp(body),
+                _ => {}
+            }
+            rest = rest.get(12 + body.len()..)?;
+        }
+    }
+
+    fn read_other(&mut self, file: &[u8], format: Option<ImageFormat>) -> Option<()> {
+        self.read_exif(|reader| reader.read_from_container(&mut Cursor::new(file)));
+        if avif::is_avif(file) {
+            let size = image_file::decode(file, None, None).ok()?.source_size;
+            self.sides = Some([size.width, size.height]);
+            self.has_more_pictures = file.get(8..12) == Some(b"avis");
+            return Some(());
+        }
+        match format? {
+            // The image crate lacks some kinds of samples, such as the floats of a depth map.
+            ImageFormat::Tiff => {
+                let mut decoder = tiff::decoder::Decoder::new(Cursor::new(file)).ok()?;
+                self.sides = decoder.dimensions().ok().map(Into::into);
+                self.is_deep = decoder.colortype().is_ok_and(|colours| colours.bit_depth() > 8);
+                // An extra sample that is not marked as alpha is a band, such as infrared.
+                self.has_more_pictures = matches!(decoder.find_tag_unsigned_vec::<u16>(tiff::tags::Tag::ExtraSamples), Ok(Some(kinds)) if kinds.contains(&0));
+                // Overviews and thumbnails are marked, and show nothing new.
+                while decoder.more_images() && !self.has_more_pictures {
+                    let kind = decoder
+                        .next_image()
+                        .and_then(|()| decoder.find_tag_unsigned::<u32>(tiff::tags::Tag::NewSubfileType));
+                    self.has_more_pictures = !matches!(kind, Ok(Some(kind)) if kind & 1 == 1);
+                }
+            }
+            ImageFormat::Gif => {
+                let mut decoder = gif::Decoder::new(file).ok()?;
+                self.sides = Some([decoder.width().into(), decoder.height().into()]);
+                self.has_alpha = decoder.next_frame_info().ok()??.transparent.is_some();
+                self.has_more_pictures = decoder.next_frame_info().ok()?.is_some();
+                return Some(());
+            }
+            ImageFormat::WebP => {
+                self.has_more_pictures = file.get(12..16)? == b"VP8X" && file.get(20)? & 2 != 0
+            }
+            _ => {}
+        }
+        let mut decoder = ImageReader::with_format(Cursor::new(file), format?)
+            .into_decoder()
+            .ok()?;
+        self.sides = Some(decoder.dimensions().into());
+        self.orientation = decoder.orientation().ok();
+        self.has_alpha = decoder.color_type().has_alpha();
+        self.has_profile = matches!(decoder.icc_profile(), Ok(Some(_)));
+        self.read_xmp(&decoder.xmp_metadata().ok()??);
+        Some(())
+    }
+
+    /// A damaged field does not hide the others.
+    fn read_exif(&mut self, read: impl FnOnce(&exif::Reader) -> Result<Exif, exif::Error>) {
+        let read = read(exif::Reader::new().continue_on_error(true));
+        if let Ok(exif) = read.or_else(|error| error.distill_partial_result(drop)) {
+            // Every TIFF file has numbers that describe its layout.
+            self.has_tags |= exif.fields().any(|field| {
+                matches!(field.value, Value::Ascii(_)) || field.tag.context() != exif::Context::Tiff
+            });
+            self.capture.fill(&exif);
+        }
+    }
+
+    fn read_xmp(&mut self, bytes: &[u8]) {
+        self.has_tags = true;
+        let has = |word: &&str| memchr::memmem::find(bytes, word.as_bytes()).is_some();
+        let adds_time =
+            self.capture.time.is_none() && ["DateTimeOriginal", "DateCreated", "CreateDate"].iter().any(has);
+        let adds_place = self.capture.latitude.is_none() && has(&"Latitude") || has(&"RelativeAltitude");
+        if let Some(start) = memchr::memchr(b'<', bytes).filter(|_| adds_time || adds_place) {
+            self.capture.xmp = Some(String::from_utf8_lossy(&bytes[start..]).trim().into());
+        }
+    }
+}
+
+impl Capture {
+    fn fill(&mut self, exif: &Exif) {
+        let value = |tag: Tag| exif.get_field(tag, In::PRIMARY).map(|field| &field.value);
+        let text = |tag: Tag| {
+            let Value::Ascii(texts) = value(tag)? else {
+                return None;
+            };
+            let text = String::from_utf8_lossy(texts.first()?).trim().to_string();
+            text.contains(char::is_alphanumeric).then_some(text)
+        };
+        let time = |[time, fraction, zone]: [Tag; 3]| {
+            let mut time = text(time)?;
+            if time.get(4..5) == Some(":") {
+                time = time.replacen(':', "-", 2).replacen(' ', "T", 1);
+            }
+            time.extend(text(fraction).map(|digits| format!(".{digits}")));
+            time.extend(text(zone));
+            Some(time)
+        };
+        let times = [
+            [
+                Tag::DateTimeOriginal,
+                Tag::SubSecTimeOriginal,
+                Tag::OffsetTimeOriginal,
+            ],
+            [
+                Tag::DateTimeDigitized,
+                Tag::SubSecTimeDigitized,
+                Tag::OffsetTimeDigitized,
+            ],
+            [Tag::DateTime, Tag::SubSecTime, Tag::OffsetTime],
+        ];
+        // Degrees, minutes and seconds. Cameras write 0/0 for what they do not know.
+        let number = |tag: Tag, is_negative: bool| {
+            let parts = match value(tag)? {
+                Value::Rational(parts) => Vec::from_iter(parts.iter().map(|part| part.to_f64())),
+                Value::SRational(parts) => Vec::from_iter(parts.iter().map(|part| part.to_f64())),
+                _ => return None,
+            };
+            let known = parts
+                .iter()
+                .take_while(|part| part.is_finite())
+                .zip([1.0, 60.0, 3600.0]);
+            let sum = known
+                .map(|(part, unit)| part / unit)
+                .reduce(|sum, part| sum + part)?;
+            Some(if is_negative { -sum.abs() } else { sum })
+        };
+        let is = |tag: Tag, letter: char| text(tag).is_some_and(|text| text.starts_with(letter));
+        let is_below = value(Tag::GPSAltitudeRef).and_then(|value| value.get_uint(0)) == Some(1);
+        self.time = self.time.take().or(times.into_iter().find_map(time));
+        self.latitude = self
+            .latitude
+            .or(number(Tag::GPSLatitude, is(Tag::GPSLatitudeRef, 'S')));
+        self.longitude = self
+            .longitude
+            .or(number(Tag::GPSLongitude, is(Tag::GPSLongitudeRef, 'W')));
+        self.altitude = self.altitude.or(number(Tag::GPSAltitude, is_below));
+        for number in [33550, 33922, 34264, 34735, 34736, 34737] {
+            let tag = Tag(exif::Context::Tiff, number);
+            let found = match value(tag) {
+                Some(Value::Double(numbers)) => Some(numbers.clone().into()),
+                Some(Value::Short(numbers)) => Some(numbers.clone().into()),
+                _ => text(tag).map(Into::into),
+            };
+            self.geotiff
+                .extend(found.map(|found| (number.to_string(), found)));
+        }
+    }
+}
