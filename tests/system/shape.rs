@@ -266,6 +266,16 @@ fn modules_of_pure_crates_use_only_modules_above_them() {
     }
 }
 
+/// The top-level module in whose layer a path such as `plan::work` is.
+fn layer_of(path: &str) -> &str {
+    let mut names = path.split(|c: char| !c.is_alphanumeric() && c != '_');
+    match (names.next().unwrap_or_default(), names.nth(1)) {
+        ("students", Some("search" | "predict")) => "plan",
+        ("students", _) => "confirm",
+        (module, _) => module,
+    }
+}
+
 fn check_order_of_modules(source: &Path) {
     let text = code(&source.join("lib.rs"));
     let declared = text
@@ -278,11 +288,8 @@ fn check_order_of_modules(source: &Path) {
             .strip_prefix(source)
             .expect("the file is under this folder")
             .with_extension("");
-        let module = relative
-            .iter()
-            .next()
-            .and_then(|name| name.to_str())
-            .expect("a module has a name");
+        let path = relative.to_string_lossy().replace('/', "::");
+        let module = layer_of(&path);
         if module == "lib" {
             continue;
         }
@@ -299,12 +306,9 @@ fn check_order_of_modules(source: &Path) {
                 "{}: write one `use` for each module of the crate",
                 shown(&file)
             );
-            let used: String = rest
-                .chars()
-                .take_while(|c| c.is_alphanumeric() || *c == '_')
-                .collect();
+            let used = layer_of(rest);
             let above = order
-                .get(used.as_str())
+                .get(used)
                 .unwrap_or_else(|| panic!("{}: lib.rs does not declare {used}", shown(&file)));
             assert!(
                 *above <= place || used == "made_up" && file.ends_with("tests.rs"),

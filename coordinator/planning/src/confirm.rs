@@ -19,13 +19,11 @@
 //! - [`result`]: the decisions, and what to use.
 //! - [`joint`]: what differs after a joint search, which has chosen the finalists itself.
 //! - [`model`]: what differs for a model, which is never trained.
-//! - [`faster`]: students and variants that make a model faster.
 //! - [`levers`]: the same check for quantisation and incremental inference.
 
 pub mod binomial;
 pub mod cascade;
 pub mod curve;
-pub mod faster;
 pub mod field;
 pub mod gain;
 mod groups;
@@ -42,6 +40,10 @@ pub mod result;
 pub mod search;
 #[cfg(test)]
 mod simulation;
+
+// Its path up to version 0.4.0.
+#[doc(hidden)]
+pub use crate::students as faster;
 
 pub use groups::GROUPS_MIN;
 

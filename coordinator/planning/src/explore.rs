@@ -54,7 +54,7 @@ pub struct Answer {
     pub confirmation: Option<Confirmation>,
     /// What takes its place in a search for a faster model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub faster: Option<crate::confirm::faster::Speedup>,
+    pub faster: Option<crate::students::Speedup>,
     /// Every feasible format with a known profile, densest first.
     pub candidates: Vec<Candidate>,
     /// The reference, then the others with the largest images first.

@@ -3,7 +3,8 @@
 //!
 //! Nothing here uses a clock, unseeded randomness, I/O or stored state: the same spec and the same results
 //! give the same tasks on every coordinator. The modules are declared in data-flow order, and each
-//! uses only those above it.
+//! uses only those above it. The exception is [`students`]: it shares a layer with [`confirm`], and its two planners
+//! share one with [`plan`].
 
 pub mod time_budget;
 
@@ -20,6 +21,7 @@ pub mod sensitivity;
 pub mod performance;
 
 pub mod confirm;
+pub mod students;
 pub mod versions;
 
 pub mod build;
@@ -33,4 +35,7 @@ pub mod plan;
 
 pub mod deploy;
 pub mod placement;
-pub mod predict;
+
+// Its path up to version 0.4.0.
+#[doc(hidden)]
+pub use students::predict;

@@ -10,7 +10,7 @@
 
 mod chain;
 mod columns;
-mod confirm;
+pub(crate) mod confirm;
 mod cutoff;
 mod deploy;
 mod design;

@@ -61,7 +61,7 @@ pub struct ModelSetup {
     pub must_answer: bool,
     /// If it is set, the build searches for speed instead of a storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub faster: Option<crate::confirm::faster::Faster>,
+    pub faster: Option<crate::students::Faster>,
 }
 
 /// What ordinary files store of an image.

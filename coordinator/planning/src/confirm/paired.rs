@@ -176,7 +176,7 @@ impl Confirm {
 }
 
 /// The standard deviations at which this many tests share 5 %.
-pub(super) fn shared_z(tests: usize) -> f64 {
+pub(crate) fn shared_z(tests: usize) -> f64 {
     BONFERRONI[tests.clamp(1, BONFERRONI.len()) - 1]
 }
 

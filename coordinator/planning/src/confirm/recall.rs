@@ -345,7 +345,7 @@ impl ClassRule {
         self.proofs.iter().map(move |pool| self.measured(pool, losses, z))
     }
 
-    pub(super) fn is_named(&self, class: u16) -> bool {
+    pub(crate) fn is_named(&self, class: u16) -> bool {
         self.proofs[1..]
             .iter()
             .any(|named| named.classes.contains(&class))

@@ -78,8 +78,8 @@ pub struct Findings {
     pub execute_found: BTreeMap<InputShape, ExecuteProfile>,
     /// The latest confirmation, once it has ended.
     pub confirmation: Option<Confirmation>,
-    pub faster: Option<crate::confirm::faster::Speedup>,
-    pub best_so_far: Option<crate::confirm::faster::BestSoFar>,
+    pub faster: Option<crate::students::Speedup>,
+    pub best_so_far: Option<crate::students::BestSoFar>,
     /// A model's answers to the tested images, as originals and in [`Confirmation::featured`].
     pub model_answers: Vec<ImageAnswers>,
     /// Final trainings, in the order in which they were requested.

@@ -9,7 +9,7 @@ mod fields;
 mod joint;
 mod judge;
 mod ladders;
-mod model;
+pub(crate) mod model;
 mod released;
 mod sides;
 mod times;
@@ -46,7 +46,7 @@ pub struct ConfirmProgress {
 }
 
 /// Why a step has no result.
-enum Pending {
+pub(crate) enum Pending {
     /// Its tasks have not ended.
     Waits,
     /// This was abandoned.
@@ -67,11 +67,11 @@ struct Finalists<'a> {
     nets: Vec<Nets<'a>>,
 }
 
-struct Confirming<'d, 'a> {
-    draft: &'d mut Draft<'a>,
-    request: &'a Confirm,
+pub(crate) struct Confirming<'d, 'a> {
+    pub(crate) draft: &'d mut Draft<'a>,
+    pub(crate) request: &'a Confirm,
     unknown: usize,
-    ahead: Sides<Work>,
+    pub(crate) ahead: Sides<Work>,
     avif: Avif,
 }
 
@@ -131,14 +131,14 @@ pub(super) fn plan<'a>(
 }
 
 /// All results, or the most serious reason why not. Unlike `collect`, it plans the steps after one that waits.
-fn all<T>(steps: impl Iterator<Item = Result<T, Pending>>) -> Result<Vec<T>, Pending> {
+pub(crate) fn all<T>(steps: impl Iterator<Item = Result<T, Pending>>) -> Result<Vec<T>, Pending> {
     let mut steps: Vec<_> = steps.collect();
     steps.sort_by_key(|step| !matches!(step, Err(Pending::Missing(_))));
     steps.into_iter().collect()
 }
 
 /// The same for two steps.
-fn both<A, B>(first: Result<A, Pending>, second: Result<B, Pending>) -> Result<(A, B), Pending> {
+pub(crate) fn both<A, B>(first: Result<A, Pending>, second: Result<B, Pending>) -> Result<(A, B), Pending> {
     match (first, second) {
         (Err(Pending::Waits), Err(why)) => Err(why),
         (first, second) => Ok((first?, second?)),

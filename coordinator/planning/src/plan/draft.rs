@@ -11,12 +11,12 @@ use imgcalc_shared::training::Net;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-pub(super) struct Draft<'a> {
-    pub(super) build: &'a Build,
+pub(crate) struct Draft<'a> {
+    pub(crate) build: &'a Build,
     /// Formats that fit the images of the dataset, densest first.
     pub(super) feasible: &'a [Format],
     pub(super) results: &'a dyn Results,
-    pub(super) findings: Findings,
+    pub(crate) findings: Findings,
     /// Why the results so far make the rest pointless.
     pub(super) refused: Option<String>,
     pub(super) cuts: Cuts,
@@ -157,7 +157,7 @@ impl<'a> Draft<'a> {
 
     /// The hardware class on which some tasks that belong together are timed: that on which all of them have ended first, or else
     /// `now`. So a build that has moved keeps what its earlier times have decided.
-    pub(super) fn class_for(&self, now: &'a str, tasks: impl Fn(&str) -> Vec<Task>) -> &'a str {
+    pub(crate) fn class_for(&self, now: &'a str, tasks: impl Fn(&str) -> Vec<Task>) -> &'a str {
         let ended_at = |class: &'a str| {
             let order = |task: &Task| {
                 Some(

@@ -2,8 +2,8 @@
 
 use crate::build::Build;
 use crate::confirm::Confirm;
-use crate::confirm::faster::{LEGS, TRANSFER_SHARE, TRIAL_SHARE};
 use crate::confirm::model::{PROBED_IMAGES, SCREENED_IMAGES};
+use crate::students::{LEGS, TRANSFER_SHARE, TRIAL_SHARE};
 use imgcalc_shared::task::{Codec, Input, ModelStep, Task};
 
 /// Running a net takes about this share of the time of training it.

@@ -12,8 +12,8 @@ use imgcalc_shared::training::{InputShape, Net, Normalisation, Representation};
 use serde::{Deserialize, Serialize};
 
 use super::preset::script_rate;
-use crate::confirm::faster::{Earlier, Faster, Student};
 use crate::confirm::model::ModelSetup;
+use crate::students::{Earlier, Faster, Student};
 
 /// The learning rate for random weights.
 const RATE: f64 = 0.004;

@@ -19,7 +19,7 @@ impl Pending {
         Pending::Missing(BUDGET.into())
     }
 
-    pub(super) fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         matches!(self, Pending::Missing(what) if what == BUDGET)
     }
 }

@@ -2,15 +2,10 @@
 
 mod choice;
 mod classes;
-mod faster;
 mod finalists;
-mod measure;
 mod released;
-mod rounds;
-mod runs;
+pub(crate) mod runs;
 mod silence;
-mod speedup;
-mod students;
 
 use super::judge::OfModel;
 use super::{Confirming, Finalists, Nets, Pending, Sides, all};
@@ -19,6 +14,7 @@ use crate::confirm::curve::EqualAccuracy;
 use crate::confirm::model::{Effect, ImageAnswers, ModelFindings, ModelSetup};
 use crate::confirm::result::{Avif, Confirmation};
 use crate::plan::Work;
+use crate::students::search;
 use choice::Choice;
 use finalists::FinalistRuns;
 use imgcalc_shared::format::Size;
@@ -59,9 +55,9 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     }
     if let Some(settings) = &setup.faster {
         return if settings.is_measured {
-            faster::plan(&mut runner, settings)
+            search::plan(&mut runner, settings)
         } else {
-            released::faster::plan(&mut runner, settings)
+            search::released::plan(&mut runner, settings)
         };
     }
     let mut choice = Choice::within_budget(&mut runner)?;
@@ -222,7 +218,7 @@ fn sketched(runner: &mut Runner, run: &Run) -> Result<Vec<ImageAnswers>, Pending
     Ok(answers)
 }
 
-fn commonest(run: &Run, model: &Model) -> f64 {
+pub(crate) fn commonest(run: &Run, model: &Model) -> f64 {
     let mut counts = BTreeMap::new();
     for answer in run.parts.iter().flat_map(|part| &part.answers) {
         // Equal lists do not mean equal numbers, or equal regions.

@@ -8,7 +8,7 @@ pub(super) enum Side {
 
 /// A value for each search.
 #[derive(Default)]
-pub(super) struct Sides<T> {
+pub(crate) struct Sides<T> {
     pub(super) formats: T,
     pub(super) files: T,
 }

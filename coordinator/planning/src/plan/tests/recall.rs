@@ -7,11 +7,11 @@ use std::ops::Range;
 
 use super::model::resolved;
 use crate::build::Build;
-use crate::confirm::faster::Speedup;
 use crate::confirm::recall::{Scope, images_needed};
 use crate::confirm::result::Decision;
 use crate::explore::Findings;
 use crate::plan::testing::{outcome, run_with};
+use crate::students::Speedup;
 
 const STUDENT: &str = "faster = { int8 = false, plain = [[4, 4]] }";
 

@@ -1,7 +1,4 @@
-//! The planners of models that only stored builds use. They must keep planning the same tasks.
-
-mod buckets;
-pub(super) mod faster;
+//! The tests of a model's finalists that only stored builds use. They must keep their results.
 
 use super::finalists::{FinalistRuns, Verdicts};
 use super::runs::Run;

@@ -21,21 +21,21 @@ use std::ops::Range;
 /// Students are calibrated on about so many of the tested images. Their scores are kept in the ledger.
 const CALIBRATING_IMAGES: u32 = 1024;
 
-pub(super) struct Runner<'c, 'd, 'a> {
-    pub(super) confirming: &'c mut Confirming<'d, 'a>,
-    pub(super) setup: &'a ModelSetup,
+pub(crate) struct Runner<'c, 'd, 'a> {
+    pub(crate) confirming: &'c mut Confirming<'d, 'a>,
+    pub(crate) setup: &'a ModelSetup,
 }
 
 /// The model on some images in one storage.
 #[derive(Clone)]
-pub(super) struct Run<'a> {
-    pub(super) storage: Storage,
-    pub(super) images: Range<u32>,
+pub(crate) struct Run<'a> {
+    pub(crate) storage: Storage,
+    pub(crate) images: Range<u32>,
     /// The first of its tasks, and the outcomes of all.
-    pub(super) task: TaskId,
-    pub(super) parts: Vec<&'a Compared>,
+    pub(crate) task: TaskId,
+    pub(crate) parts: Vec<&'a Compared>,
     /// Its row in each of them; none for the originals.
-    pub(super) rows: Vec<&'a Changes>,
+    pub(crate) rows: Vec<&'a Changes>,
 }
 
 impl<'a> Runner<'_, '_, 'a> {
@@ -52,11 +52,11 @@ impl<'a> Runner<'_, '_, 'a> {
     }
 
     /// At most this many of the images for choosing.
-    pub(super) fn first(&self, most: u32) -> Range<u32> {
+    pub(crate) fn first(&self, most: u32) -> Range<u32> {
         0..self.confirming.request.search_images.total().min(most)
     }
 
-    pub(super) fn outcome(
+    pub(crate) fn outcome(
         &mut self,
         model: &Model,
         step: ModelStep,
@@ -66,7 +66,7 @@ impl<'a> Runner<'_, '_, 'a> {
         self.want(self.task(model, step, images, recorded))
     }
 
-    pub(super) fn task(
+    pub(crate) fn task(
         &self,
         model: &Model,
         step: ModelStep,
@@ -111,7 +111,7 @@ impl<'a> Runner<'_, '_, 'a> {
     }
 
     /// Plans a task that reads no columns, and takes its work off what is expected.
-    pub(super) fn want(&mut self, task: Task) -> Result<(TaskId, &'a Outcome), Pending> {
+    pub(crate) fn want(&mut self, task: Task) -> Result<(TaskId, &'a Outcome), Pending> {
         let build = self.confirming.draft.build;
         let wanted = self
             .confirming
@@ -134,7 +134,7 @@ impl<'a> Runner<'_, '_, 'a> {
         Ok((wanted.id, wanted.outcome.ok_or(Pending::Waits)?))
     }
 
-    pub(super) fn for_speed(&mut self, step: FasterStep, images: Range<u32>) -> Result<&'a Outcome, Pending> {
+    pub(crate) fn for_speed(&mut self, step: FasterStep, images: Range<u32>) -> Result<&'a Outcome, Pending> {
         Ok(self
             .outcome(&self.setup.model.like_formats(), ModelStep::Faster(step), images)?
             .1)
@@ -205,7 +205,7 @@ impl<'a> Runner<'_, '_, 'a> {
     }
 
     /// One run for each step. Students take next to no time.
-    pub(super) fn try_steps(
+    pub(crate) fn try_steps(
         &mut self,
         steps: Vec<CascadeStep>,
         images: Range<u32>,
@@ -273,7 +273,7 @@ impl<'a> Runner<'_, '_, 'a> {
 }
 
 impl<'a> Run<'a> {
-    pub(super) fn on_originals(&self) -> Run<'a> {
+    pub(crate) fn on_originals(&self) -> Run<'a> {
         Run {
             storage: Storage::Files(Files::Source),
             rows: Vec::new(),
@@ -281,7 +281,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn answers(&self, model: &Model) -> Vec<ImageAnswers> {
+    pub(crate) fn answers(&self, model: &Model) -> Vec<ImageAnswers> {
         let mut changed = BTreeMap::from_iter(self.rows.iter().flat_map(|row| row.changed.clone()));
         let before = self.parts.iter().flat_map(|part| part.answers.clone());
         self.images
@@ -311,7 +311,7 @@ impl<'a> Run<'a> {
     }
 
     /// The classes that the model gives to each original.
-    pub(super) fn classes(&self, setup: &ModelSetup) -> Vec<&'a [u16]> {
+    pub(crate) fn classes(&self, setup: &ModelSetup) -> Vec<&'a [u16]> {
         let listed = |&part: &&'a Compared| {
             if part.classes.is_empty() {
                 &part.answers
@@ -327,7 +327,7 @@ impl<'a> Run<'a> {
     }
 
     /// What it loses of them.
-    pub(super) fn class_losses(&self, setup: &ModelSetup) -> Vec<Loss> {
+    pub(crate) fn class_losses(&self, setup: &ModelSetup) -> Vec<Loss> {
         let had = self.classes(setup);
         let mut losses = Vec::new();
         for row in &self.rows {
@@ -371,7 +371,7 @@ impl<'a> Run<'a> {
         Ranked::of(images)
     }
 
-    pub(super) fn evaluated(&self, setup: &ModelSetup) -> Evaluated {
+    pub(crate) fn evaluated(&self, setup: &ModelSetup) -> Evaluated {
         let groups = self.groups();
         let answers = if setup.model.needs_boxes() {
             mean::of_hits(&self.ranked(), self.images.len(), &groups)
@@ -417,7 +417,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn accuracy(&self, setup: &ModelSetup, measure: Measure) -> f64 {
+    pub(crate) fn accuracy(&self, setup: &ModelSetup, measure: Measure) -> f64 {
         if setup.model.needs_boxes() {
             return self.ranked().mean(&vec![1; self.images.len()]);
         }
@@ -429,7 +429,7 @@ impl<'a> Run<'a> {
     }
 
     /// A model's images are stored one by one, so a format counts with its small files.
-    pub(super) fn bytes(&self) -> ImageBytes {
+    pub(crate) fn bytes(&self) -> ImageBytes {
         let source = self.parts.iter().map(|part| part.bytes as f64).sum::<f64>() / self.images.len() as f64;
         let [small, as_file] = if self.rows.is_empty() {
             [source; 2]
@@ -446,7 +446,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn effect(&self, setup: &ModelSetup, measure: Measure) -> Effect {
+    pub(crate) fn effect(&self, setup: &ModelSetup, measure: Measure) -> Effect {
         let changed = self
             .rows
             .iter()

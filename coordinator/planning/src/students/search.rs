@@ -1,5 +1,11 @@
 //! The tasks of a search for a faster model. Only the last, which time the result, depend on the limits and on the table of labels.
 
+mod measure;
+pub(crate) mod released;
+mod rounds;
+mod speedup;
+mod tasks;
+
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use std::ops::Range;
@@ -7,24 +13,23 @@ use std::ops::Range;
 use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{CascadeStep, Conditions, FasterStep, LastStep, ModelStep, Outcome, StepCost};
 
-use super::super::{Pending, all, both};
-use super::measure::measure;
-use super::rounds;
-use super::runs::{Run, Runner};
-use super::speedup::{self, Steps};
-use super::students::{self, Trials, flat, optional};
 use crate::confirm::cascade::WORTHWHILE;
-use crate::confirm::faster::price::Usage;
-use crate::confirm::faster::sample::Path;
-use crate::confirm::faster::{Faster, TriedVariant};
 use crate::confirm::model::Effect;
+use crate::plan::confirm::model::runs::{Run, Runner};
+use crate::plan::confirm::{Pending, all, both};
+use crate::students::price::Usage;
+use crate::students::sample::Path;
+use crate::students::{Faster, TriedVariant};
+use measure::measure;
+use speedup::Steps;
+use tasks::{Trials, flat, optional};
 
 /// Maximum numbers of images on which the model is calibrated, steps are timed, and formats are screened.
 const CALIBRATED: u32 = 64;
-pub(super) const TIMED: u32 = 32;
+const TIMED: u32 = 32;
 const SCREENED: u32 = 512;
 /// Those of converted files.
-pub(super) const FACTORS: [u16; 3] = [6, 14, 32];
+const FACTORS: [u16; 3] = [6, 14, 32];
 /// Without labels, a format may use up this share of the allowed loss. With them, few changes are losses.
 const FORMAT_SHARE: f64 = 0.25;
 /// Testing converted files too widens the bounds. That is done only if the allowed loss amounts to this many images.
@@ -32,7 +37,7 @@ const LOST_IMAGES_MIN: f64 = 8.0;
 /// A variant that loses this many times what is allowed is not tested.
 const HOPELESS: f64 = 3.0;
 
-pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<(), Pending> {
+pub(crate) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<(), Pending> {
     let chosen = images_for_choosing(runner);
     let mut left_out = Vec::new();
     let trials = if faster.students.is_empty() {
@@ -96,13 +101,13 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     Ok(())
 }
 
-pub(super) fn images_for_choosing(runner: &Runner) -> Range<u32> {
+fn images_for_choosing(runner: &Runner) -> Range<u32> {
     let end = runner.setup.first_tested;
     end.saturating_sub(runner.confirming.request.search_images.total())..end
 }
 
 /// Whether converted files can be tested too.
-pub(super) fn may_convert(runner: &Runner, faster: &Faster) -> bool {
+fn may_convert(runner: &Runner, faster: &Faster) -> bool {
     let request = runner.confirming.request;
     !faster.students.is_empty()
         && runner.setup.model.has_probabilities()
@@ -110,7 +115,7 @@ pub(super) fn may_convert(runner: &Runner, faster: &Faster) -> bool {
 }
 
 /// Runs the students on the images for choosing.
-pub(super) fn try_students<'a>(
+fn try_students<'a>(
     runner: &mut Runner<'_, '_, 'a>,
     students: &[CascadeStep],
 ) -> Result<Vec<Run<'a>>, Pending> {
@@ -121,7 +126,7 @@ pub(super) fn try_students<'a>(
 }
 
 /// The students, and then variants of the model on the source's files.
-pub(super) fn with_lasts<'l>(
+fn with_lasts<'l>(
     students: &[CascadeStep],
     lasts: impl IntoIterator<Item = &'l LastStep>,
 ) -> Vec<CascadeStep> {
@@ -133,7 +138,7 @@ pub(super) fn with_lasts<'l>(
 
 impl Steps {
     /// Keeps the variants that are worth a test, and returns their runs. The costs of the others are removed.
-    pub(super) fn choose_lasts<'a>(
+    fn choose_lasts<'a>(
         &mut self,
         runner: &Runner,
         variants: Vec<(LastStep, Run<'a>)>,
@@ -165,7 +170,7 @@ impl Steps {
     }
 
     /// The kept variants after a full decoding of the source's files, or of files in this format.
-    pub(super) fn unscaled_lasts(&self, format: Option<Format>) -> impl Iterator<Item = CascadeStep> {
+    fn unscaled_lasts(&self, format: Option<Format>) -> impl Iterator<Item = CascadeStep> {
         self.lasts
             .iter()
             .map(move |last| CascadeStep::Last(last.unscaled(), format))
@@ -173,10 +178,7 @@ impl Steps {
 }
 
 /// Runs the steps on the unseen images. There is one run for each step, also if some are equal.
-pub(super) fn test<'a>(
-    runner: &mut Runner<'_, '_, 'a>,
-    steps: &[CascadeStep],
-) -> Result<Vec<Run<'a>>, Pending> {
+fn test<'a>(runner: &mut Runner<'_, '_, 'a>, steps: &[CascadeStep]) -> Result<Vec<Run<'a>>, Pending> {
     runner.confirming.ahead = Default::default();
     let first = runner.setup.first_tested;
     let images = first..first.saturating_add(runner.confirming.request.images.total());
@@ -193,7 +195,7 @@ pub(super) fn test<'a>(
 
 /// What prices are for. That matters only to a build that has moved to another hardware class.
 #[derive(Clone, Copy)]
-pub(super) enum Purpose {
+enum Purpose {
     /// Which students learn on. New prices could start other trainings, so the first ones stay.
     Search,
     /// Which steps are chosen. They are priced on the class that times the result.
@@ -201,7 +203,7 @@ pub(super) enum Purpose {
 }
 
 /// The students come first, and then the model as it is.
-pub(super) fn price(
+fn price(
     runner: &mut Runner,
     purpose: Purpose,
     steps: Vec<CascadeStep>,
@@ -233,7 +235,7 @@ pub(super) fn price(
 }
 
 /// The model as it is, and then its variants by how far they move the outputs.
-pub(super) fn variants<'a>(
+fn variants<'a>(
     runner: &mut Runner<'_, '_, 'a>,
     lighten: FasterStep,
     chosen: &Range<u32>,
@@ -289,11 +291,7 @@ pub(super) fn variants<'a>(
 }
 
 /// The coarsest format that leaves most of the allowed loss to the students, or the finest if no files are converted.
-pub(super) fn choose_format(
-    runner: &mut Runner,
-    converts: bool,
-    chosen: &Range<u32>,
-) -> Result<Format, Pending> {
+fn choose_format(runner: &mut Runner, converts: bool, chosen: &Range<u32>) -> Result<Format, Pending> {
     let setup = runner.setup;
     if !converts {
         return flat(setup, setup.block, FACTORS[0]);
@@ -327,14 +325,10 @@ pub(super) fn choose_format(
 }
 
 /// A package for each finished student. One that cannot be exported is removed.
-pub(super) fn export(
-    runner: &mut Runner,
-    trials: &mut Trials,
-    format: Format,
-) -> Result<Vec<ObjectRef>, Pending> {
+fn export(runner: &mut Runner, trials: &mut Trials, format: Format) -> Result<Vec<ObjectRef>, Pending> {
     let outcomes = all(trials.finished.iter().map(|trial| {
         optional(
-            students::export(runner, trial, format.quant().factor()),
+            tasks::export(runner, trial, format.quant().factor()),
             &mut trials.left_out,
         )
     }))?;

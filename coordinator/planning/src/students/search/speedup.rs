@@ -6,17 +6,17 @@ use imgcalc_shared::model::{Answer, Calibration, Model};
 use imgcalc_shared::task::{Answers, Bits, Cascade, LastStep, ModelAnswer, StepCost};
 use std::collections::BTreeSet;
 
-use super::runs::{Run, Runner};
-use super::students::Trials;
+use super::tasks::Trials;
 use crate::build::plain_class;
 use crate::confirm::binomial;
-use crate::confirm::faster::price::Usage;
-use crate::confirm::faster::proof::{Proof, can_test_converted, sequence};
-use crate::confirm::faster::sample::{Candidate, Path, Sample, StepAnswers};
-use crate::confirm::faster::{
+use crate::confirm::recall::ClassRule;
+use crate::plan::confirm::model::runs::{Run, Runner};
+use crate::students::price::Usage;
+use crate::students::proof::{Proof, can_test_converted, sequence};
+use crate::students::sample::{Candidate, Path, Sample, StepAnswers};
+use crate::students::{
     Earlier, Faster, PathFacts, Proved, Speedup, StepFacts, Student, TriedVariant, WorstClass,
 };
-use crate::confirm::recall::ClassRule;
 
 /// Students mostly differ from the model where it is unsure too. About three answers change for each that is lost, and a
 /// third of the allowed loss goes into the bound. So this multiple of it may change.
@@ -148,7 +148,7 @@ pub(super) fn of(
         commonest: if objects > request.images.total() / 2 {
             0.0
         } else {
-            super::commonest(&originals, &setup.model)
+            crate::plan::confirm::model::commonest(&originals, &setup.model)
         },
         are_frames: request.terms.is_some_and(|terms| terms.are_frames),
         groups: request

@@ -19,11 +19,11 @@ use imgcalc_shared::task::{
     TrainTask,
 };
 
-use super::super::{Pending, all, both};
-use super::runs::Runner;
-use super::students::{self, Clock, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
-use crate::confirm::faster::estimate::Estimator;
-use crate::confirm::faster::{Faster, LEGS, Student, recipe};
+use super::tasks::{self, Clock, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
+use crate::plan::confirm::model::runs::Runner;
+use crate::plan::confirm::{Pending, all, both};
+use crate::students::estimate::Estimator;
+use crate::students::{Faster, LEGS, Student, recipe};
 use judge::Judged;
 
 /// Maximum numbers of images on which students are judged, and scored after each epoch, and to which a head is fitted.
@@ -132,14 +132,14 @@ impl Search<'_, '_, '_, '_> {
     /// Without `students`, all of the build's begin.
     fn learn(&mut self, mut students: Vec<Judged>) -> Result<Vec<Judged>, Pending> {
         let faster = self.faster;
-        self.trials.images = students::learned_images(self.runner);
+        self.trials.images = tasks::learned_images(self.runner);
         let is_new = faster.earlier.is_none();
         let pretrained = faster.students.iter().filter(|one| is_new && !one.is_small());
         let features = all(pretrained.map(|student| {
             let found = self.features(student);
             Ok(optional(found, &mut self.trials.left_out)?.map(|own| (student, own)))
         }));
-        let lessons = students::lessons(self.runner, faster, FasterStep::TeachScaled, SCORED);
+        let lessons = tasks::lessons(self.runner, faster, FasterStep::TeachScaled, SCORED);
         let budgets = all(faster.students.iter().map(|student| self.budget(student)));
         let (features, (lessons, budgets)) = both(features, both(lessons, budgets))?;
         self.budgets = budgets;
@@ -203,7 +203,7 @@ impl Search<'_, '_, '_, '_> {
             return Ok(None);
         }
         let step = optional(
-            students::step_time(self.runner, student, Clock::Cpu),
+            tasks::step_time(self.runner, student, Clock::Cpu),
             &mut self.trials.left_out,
         )?;
         let has_gpu = class_has_gpu(&self.runner.confirming.draft.build.hardware);
@@ -248,7 +248,7 @@ impl Search<'_, '_, '_, '_> {
                 .weights
                 .as_ref()
                 .map_or(Start::Scratch, |file| Start::File(file.digest));
-            let task = students::training(self.runner, &lessons, student, 1, start)?;
+            let task = tasks::training(self.runner, &lessons, student, 1, start)?;
             self.run(student, task, 0)
         }))?;
         self.judge(heads.into_iter().flatten().collect(), &[])
@@ -284,7 +284,7 @@ impl Search<'_, '_, '_, '_> {
             .max(2)
             .min(self.faster.epochs - done);
         let lessons = student.lessons(lessons, &self.runner.setup.model);
-        let mut task = students::training(self.runner, &lessons, student, epochs, start)?;
+        let mut task = tasks::training(self.runner, &lessons, student, epochs, start)?;
         task.hyper.seed = leg as u64;
         task.hyper.warmup_epochs = task
             .hyper
@@ -302,7 +302,7 @@ impl Search<'_, '_, '_, '_> {
         epochs: u32,
     ) -> Result<Option<(Trial, Start)>, Pending> {
         let trial = optional(
-            students::train(self.runner, student, task),
+            tasks::train(self.runner, student, task),
             &mut self.trials.left_out,
         )?;
         Ok(trial.map(|trial| {

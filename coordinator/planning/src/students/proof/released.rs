@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Proof;
-use crate::confirm::faster::sample::{Candidate, Path, Sample};
 use crate::confirm::paired::shared_z;
 use crate::confirm::recall::Loss;
+use crate::students::sample::{Candidate, Path, Sample};
 
 /// The unseen images defer an answer only if it hides this many. A class that is scattered over many answers would otherwise look
 /// saved, although new images fall into yet other ones.

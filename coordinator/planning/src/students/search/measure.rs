@@ -2,10 +2,10 @@
 
 use imgcalc_shared::task::{FasterStep, Outcome};
 
-use super::super::{Pending, both};
-use super::runs::Runner;
-use crate::confirm::faster::sample::{Candidate, Path, Sample};
-use crate::confirm::faster::{DropInTiming, Measurements, Proved, Timed};
+use crate::plan::confirm::model::runs::Runner;
+use crate::plan::confirm::{Pending, both};
+use crate::students::sample::{Candidate, Path, Sample};
+use crate::students::{DropInTiming, Measurements, Proved, Timed};
 
 /// Unless the last step pads its batches, more images at once take the same time each. They would only prolong the task.
 const UNPADDED_MAX: usize = 256;

@@ -7,8 +7,8 @@ use imgcalc_shared::task::Lesson;
 use serde_json::json;
 
 use crate::confirm::recall::Scope;
-use crate::predict::*;
 use crate::spec::folder;
+use crate::students::predict::*;
 
 /// Recorded on one core for docs/benchmarks/predict.md: the seconds of a ResNet-50, of a student's decoding and of its net for an
 /// image; and of the command for each file of the source. Those for each file that it draws from, and for a round's start, are estimates.

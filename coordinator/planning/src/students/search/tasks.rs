@@ -10,11 +10,11 @@ use imgcalc_shared::task::{
 };
 use imgcalc_shared::training::{Net, Precision};
 
-use super::super::{Pending, all, both};
-use super::runs::Runner;
-pub(super) use crate::confirm::faster::recipe::{BATCH, FACTOR};
-use crate::confirm::faster::{Faster, Student, TriedStudent, recipe};
 use crate::confirm::model::{DEAD_ZONE, ModelSetup};
+use crate::plan::confirm::model::runs::Runner;
+use crate::plan::confirm::{Pending, all, both};
+pub(super) use crate::students::recipe::{BATCH, FACTOR};
+use crate::students::{Faster, Student, TriedStudent, recipe};
 
 pub(super) const LESSON_IMAGES: u32 = 256;
 
@@ -39,7 +39,7 @@ pub(super) struct Trials {
     pub(super) images: u32,
     /// Whether other work has disturbed a time on a GPU.
     pub(super) is_disturbed: bool,
-    /// See [`crate::confirm::faster::Earlier::speedup`].
+    /// See [`crate::students::Earlier::speedup`].
     pub(super) speedup: f64,
     /// Whether they spend so little of their time on decoding that converted files cannot pay.
     pub(super) hardly_decode: bool,

@@ -5,15 +5,19 @@
 //!                                   the model in int8, and on smaller pictures ─────┼▶ one cascade ─▶ falling thresholds ─▶ timed
 //!                                   a format for converted files ───────────────────┘  choosing     unseen images
 //! ```
+//!
+//! [`search`] plans these tasks for a dataset. [`predict`] teaches and proves a student while a source is answered.
 
 pub(crate) mod estimate;
+pub mod predict;
 pub(crate) mod price;
 pub(crate) mod proof;
 pub(crate) mod recipe;
 pub(crate) mod sample;
+pub(crate) mod search;
 
-use super::cascade::WORTHWHILE;
-use super::recall::{ClassCheck, Protection, Recall};
+use crate::confirm::cascade::WORTHWHILE;
+use crate::confirm::recall::{ClassCheck, Protection, Recall};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::{Answer, Model};

@@ -8,11 +8,11 @@
 
 use imgcalc_shared::task::{EpochRange, ExecuteTask, FasterStep, Lessons, Outcome, Start, Task, TrainTask};
 
-use super::super::super::{Pending, all, both};
-use super::super::runs::Runner;
-use super::super::students::{self, BATCH, Clock, FACTOR, Trial, Trials, flat, optional};
+use super::super::tasks::{self, BATCH, Clock, FACTOR, Trial, Trials, flat, optional};
 use crate::bucket::equal_parts;
-use crate::confirm::faster::{BUCKETS, Faster, Student, TRANSFER_SHARE, TRIAL_SHARE};
+use crate::plan::confirm::model::runs::Runner;
+use crate::plan::confirm::{Pending, all, both};
+use crate::students::{BUCKETS, Faster, Student, TRANSFER_SHARE, TRIAL_SHARE};
 use imgcalc_shared::profile::Timing;
 
 /// Maximum number of images to be scored on after each epoch.
@@ -31,7 +31,7 @@ type Started = (Trial, u32);
 
 pub(super) fn search(runner: &mut Runner, faster: &Faster) -> Result<Trials, Pending> {
     let mut trials = Trials {
-        images: students::learned_images(runner),
+        images: tasks::learned_images(runner),
         ..Trials::default()
     };
     let profiles = all(faster
@@ -40,7 +40,7 @@ pub(super) fn search(runner: &mut Runner, faster: &Faster) -> Result<Trials, Pen
         .map(|one| optional(profile(runner, one), &mut trials.left_out)));
     let (profiles, lessons) = both(
         profiles,
-        students::lessons(runner, faster, FasterStep::Teach, SCORED_MAX),
+        tasks::lessons(runner, faster, FasterStep::Teach, SCORED_MAX),
     )?;
     let mut ranked: Vec<_> = faster
         .students
@@ -91,7 +91,7 @@ fn profile(runner: &mut Runner, student: &Student) -> Result<[Timing; 2], Pendin
     };
     let (Outcome::ProfileExecute(execute), step) = both(
         runner.steering_time(execute),
-        students::step_time(runner, student, Clock::Wall),
+        tasks::step_time(runner, student, Clock::Wall),
     )?
     else {
         return Err(Pending::Waits);
@@ -185,10 +185,10 @@ impl Search<'_, '_, '_, '_> {
     ) -> Result<Option<Trial>, Pending> {
         let task = TrainTask {
             range,
-            ..students::training(self.runner, &self.lessons, student, epochs, start)?
+            ..tasks::training(self.runner, &self.lessons, student, epochs, start)?
         };
         optional(
-            students::train(self.runner, student, task),
+            tasks::train(self.runner, student, task),
             &mut self.trials.left_out,
         )
     }

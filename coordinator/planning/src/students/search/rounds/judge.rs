@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 use imgcalc_shared::task::{CascadeStep, LastStep, Start, StepCost};
 
-use super::super::super::{Pending, all, both};
-use super::super::commonest;
-use super::super::faster::{FACTORS, Purpose, price};
-use super::super::runs::Run;
 use super::super::speedup::CHANGES_PER_LOSS;
-use super::super::students::{self, FACTOR, Trial, Trials, flat, optional};
+use super::super::tasks::{self, FACTOR, Trial, Trials, flat, optional};
+use super::super::{FACTORS, Purpose, price};
 use super::Search;
-use crate::confirm::faster::estimate::{Estimate, Estimator, RISKS, Tried};
-use crate::confirm::faster::price::Usage;
-use crate::confirm::faster::{BestSoFar, Faster};
+use crate::plan::confirm::model::commonest;
+use crate::plan::confirm::model::runs::Run;
+use crate::plan::confirm::{Pending, all, both};
+use crate::students::estimate::{Estimate, Estimator, RISKS, Tried};
+use crate::students::price::Usage;
+use crate::students::{BestSoFar, Faster};
 
 /// Maximum number of images on which decoding is timed.
 const TIMED: u32 = 8;
-/// Converting must save a third of the time; see [`crate::confirm::faster::CONVERTING_PAYS`]. This leaves room for the estimate's error.
+/// Converting must save a third of the time; see [`crate::students::CONVERTING_PAYS`]. This leaves room for the estimate's error.
 const DECODING_MIN: f64 = 0.15;
 
 /// A student that has been judged.
@@ -38,7 +38,7 @@ impl Search<'_, '_, '_, '_> {
     ) -> Result<Vec<Judged>, Pending> {
         let files = all(trials.iter().map(|(trial, _)| {
             optional(
-                students::export(self.runner, trial, FACTORS[0]),
+                tasks::export(self.runner, trial, FACTORS[0]),
                 &mut self.trials.left_out,
             )
         }))?;

@@ -1,22 +1,23 @@
 //! The search for a faster model in version 0.3.0. JPEG files are decoded in full, steps are timed on single images, and the time of
 //! the result is the sum of its steps' times.
 
+mod buckets;
+
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{BatchTimes, CascadeStep, Conditions, FasterStep, Outcome, StepCost, StepTime};
 
-use super::super::super::{Pending, both};
-use super::super::faster::{
+use super::speedup::{self, Steps};
+use super::tasks::Trials;
+use super::{
     TIMED, choose_format, export, images_for_choosing, may_convert, test, try_students, variants, with_lasts,
 };
-use super::super::runs::Runner;
-use super::super::speedup::{self, Steps};
-use super::super::students::Trials;
-use super::buckets;
-use crate::confirm::faster::Faster;
-use crate::confirm::faster::price::Usage;
-use crate::confirm::faster::sample::{Path, Sample};
+use crate::plan::confirm::model::runs::Runner;
+use crate::plan::confirm::{Pending, both};
+use crate::students::Faster;
+use crate::students::price::Usage;
+use crate::students::sample::{Path, Sample};
 
-pub(in crate::plan::confirm::model) fn plan(runner: &mut Runner, faster: &Faster) -> Result<(), Pending> {
+pub(crate) fn plan(runner: &mut Runner, faster: &Faster) -> Result<(), Pending> {
     let chosen = images_for_choosing(runner);
     let mut left_out = Vec::new();
     let trials = if faster.students.is_empty() {
