@@ -36,10 +36,11 @@ use crate::leader::{
 use crate::ledger::{Record, State, Wanted};
 use crate::replica::log::FolderDisk;
 use crate::replica::{Change, Identity, IdentityError, Message, Timing};
-use crate::view::{BuildView, Demand, Members, Metrics, Overview, PoolView, Removal};
+use crate::view::{BuildView, Demand, JobView, Members, Metrics, Overview, PoolView, Removal};
 use admission::Standing;
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::job::Job;
 use imgcalc_proto::security::Credentials;
 use imgcalc_shared::attempt::{Reads, Verdict};
 use imgcalc_shared::task::{Failure, Outcome, TaskId};
@@ -181,12 +182,21 @@ impl Peer {
 
     /// Submits a build. Returns its id, and whether the ledger already had it.
     pub async fn submit(&self, build: Build, priority: i32) -> Result<(BuildId, bool), LeaderError> {
-        // Some JSON readers represent integers exactly only up to 2^53.
-        let tokens_after = RandomState::new().hash_one(()) >> 12;
         self.ask(|reply| Request::Submit {
             build: Box::new(build),
             priority,
-            tokens_after,
+            tokens_after: random_tokens_after(),
+            reply,
+        })
+        .await
+    }
+
+    /// Submits a prediction or a conversion. Returns its id, and whether it has joined an unfinished run.
+    pub async fn submit_job(&self, job: Job, priority: Option<i32>) -> Result<(BuildId, bool), LeaderError> {
+        self.ask(|reply| Request::SubmitJob {
+            job: Box::new(job),
+            priority,
+            tokens_after: random_tokens_after(),
             reply,
         })
         .await
@@ -283,6 +293,15 @@ impl Peer {
 
     pub async fn view(&self, build: BuildId) -> Result<BuildView, LeaderError> {
         self.ask(|reply| Request::View { build, reply }).await
+    }
+
+    pub async fn job_view(&self, build: BuildId, with_results: bool) -> Result<JobView, LeaderError> {
+        self.ask(|reply| Request::JobView {
+            build,
+            with_results,
+            reply,
+        })
+        .await
     }
 
     /// A build's log lines so far, and a channel for new ones.
@@ -403,4 +422,9 @@ impl Peer {
         let why = self.stopped.borrow().clone();
         LeaderError::Stopped(why.unwrap_or_else(|| "the coordinator is gone".into()))
     }
+}
+
+/// Some JSON readers represent integers exactly only up to 2^53.
+fn random_tokens_after() -> u64 {
+    RandomState::new().hash_one(()) >> 12
 }

@@ -1,14 +1,18 @@
 //! Builds, workers and members as users see them: plain values that are sent as JSON.
 
+mod job;
 mod needs;
 
 pub use imgcalc_cluster::scale::{
     Demand, HoursBudget, ONLOOKER, PoolView, Scope, Trouble, Waiting, WorkerView, allocation_of, pool_of,
 };
+pub(crate) use job::JobTally;
+pub use job::{FailedAttempt, JobSummary, JobView};
 pub use needs::{Removal, build_needs, needs};
 
-use crate::ledger::{Attempt, BuildPhase, State, TaskState};
+use crate::ledger::{Attempt, BuildPhase, Ending, State, TaskRecord, TaskState};
 use crate::replica::PeerId;
+use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::plan::{Ended, Plan, Planned, Results, plan};
@@ -17,7 +21,7 @@ use imgcalc_shared::task::{FailureClass, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Everything known about one build; enough to derive its plan and its answer.
+/// Everything known about one search; enough to derive its plan and its answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BuildView {
     pub id: BuildId,
@@ -102,11 +106,18 @@ pub struct Metrics {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BuildSummary {
     pub id: BuildId,
-    /// Name of the dataset.
+    /// Name of the dataset, or the source of a job.
     pub dataset: String,
     /// Whether it searches for a faster model.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub faster: bool,
+    /// `None` for a search.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<JobSummary>,
+    /// See [`BuildSummary::state()`]; empty if `phase` says the same.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub state: String,
+    /// In the terms of all releases: a job that has failed or was stopped is refused.
     pub phase: BuildPhase,
     /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
@@ -146,10 +157,27 @@ pub struct MemberView {
     pub format: Option<u32>,
 }
 
+impl TaskAttempts {
+    fn of(task: TaskId, record: &TaskRecord) -> TaskAttempts {
+        let status = match &record.state {
+            TaskState::Open => TaskStatus::Waiting,
+            TaskState::Leased => TaskStatus::Leased,
+            TaskState::Ended(ended) if ended.outcome.is_some() => TaskStatus::Done,
+            TaskState::Ended(_) => TaskStatus::Quarantined,
+        };
+        TaskAttempts {
+            task,
+            what: record.task.to_string(),
+            status,
+            attempts: record.attempts.clone(),
+        }
+    }
+}
+
 impl BuildView {
     /// The view of a build in the ledger. Only a live coordinator knows what is `running`.
     pub fn of(state: &State, id: &BuildId, running: Vec<RunningAttempt>) -> Option<BuildView> {
-        let plan = plan(&state.builds().get(id)?.build, state);
+        let plan = plan(state.search(id)?, state);
         BuildView::with_tasks(state, id, running, &plan.tasks)
     }
 
@@ -162,21 +190,22 @@ impl BuildView {
     ) -> Option<BuildView> {
         let build = state.builds().get(id)?;
         // The same images at another size are another dataset, but they keep their name and their splits.
-        let own = &build.build;
+        let own = build.build.search()?;
         let has_same_images = |other: &Build| {
             other.dataset == own.dataset
                 || (&other.base, &other.dataset_name) == (&own.base, &own.dataset_name)
         };
-        let others = state.builds().iter().filter(|(other_id, other)| {
+        let others = state.builds().iter().filter_map(|(other_id, other)| {
+            let search = other.build.search()?;
             let is_request = |amendment: &Amendment| !matches!(amendment, Amendment::Cutoff(_));
-            let has_run = matches!(other.phase, BuildPhase::Ended { .. })
-                || other.build.amendments.iter().any(is_request);
-            *other_id != id && has_run && has_same_images(&other.build)
+            let has_run =
+                matches!(other.phase, BuildPhase::Ended { .. }) || search.amendments.iter().any(is_request);
+            (other_id != id && has_run && has_same_images(search)).then_some(search)
         });
         let mut view = BuildView {
-            other_looks: others.map(|(_, other)| other.build.looks()).sum(),
+            other_looks: others.map(Build::looks).sum(),
             id: id.clone(),
-            build: build.build.clone(),
+            build: own.clone(),
             phase: build.phase.clone(),
             submitted_at_ms: build.submitted_at_ms,
             results: BTreeMap::new(),
@@ -185,7 +214,7 @@ impl BuildView {
             warnings: Warnings::default(),
             spending: state.spending(id),
         };
-        let start = build.build.start.parent();
+        let start = own.start.parent();
         for task in start.into_iter().chain(tasks.iter().map(|planned| planned.id)) {
             if let Some(ended) = state.ended(&task) {
                 view.results.insert(task, ended.clone());
@@ -195,20 +224,14 @@ impl BuildView {
             let Some(record) = state.tasks().get(&planned.id) else {
                 continue;
             };
-            let status = match &record.state {
-                TaskState::Open => TaskStatus::Waiting,
-                TaskState::Leased => TaskStatus::Leased,
-                TaskState::Ended(ended) if ended.outcome.is_some() => TaskStatus::Done,
-                TaskState::Ended(_) => TaskStatus::Quarantined,
-            };
-            view.attempts.push(TaskAttempts {
-                task: planned.id,
-                what: planned.task.to_string(),
-                status,
-                attempts: record.attempts.clone(),
-            });
+            view.attempts.push(TaskAttempts::of(planned.id, record));
         }
         Some(view)
+    }
+
+    /// Its phase in one word.
+    pub fn state(&self) -> String {
+        state_word(Some(&self.build), &self.phase)
     }
 
     /// Derives the plan from this view.
@@ -255,15 +278,37 @@ impl Overview {
             .into_iter()
             .map(|(id, build)| {
                 let (done, expected) = match (&build.phase, known(id)) {
-                    (BuildPhase::Ended { tasks, .. }, _) => (*tasks, *tasks),
+                    (
+                        BuildPhase::Ended {
+                            tasks,
+                            ending: Ending::Done | Ending::Refused(_),
+                            ..
+                        },
+                        _,
+                    ) => (*tasks, *tasks),
                     (_, Some(counts)) => counts,
-                    (_, None) => plan(&build.build, state).counts(),
+                    (_, None) => match &build.build {
+                        AnyBuild::Search(search) => plan(search, state).counts(),
+                        AnyBuild::Job(job) => JobTally::of(state, id, job).counts(),
+                    },
                 };
+                let search = build.build.search();
+                let phase = released_phase(&build.phase);
+                let word = state_word(search, &build.phase);
                 BuildSummary {
                     id: id.clone(),
-                    dataset: build.build.dataset_name.clone(),
-                    faster: build.build.faster().is_some(),
-                    phase: build.phase.clone(),
+                    dataset: match &build.build {
+                        AnyBuild::Search(search) => search.dataset_name.clone(),
+                        AnyBuild::Job(job) => job.source().into(),
+                    },
+                    faster: search.and_then(Build::faster).is_some(),
+                    job: build.build.job().map(JobSummary::of),
+                    state: if word == phase.to_string() {
+                        String::new()
+                    } else {
+                        word
+                    },
+                    phase,
                     submitted_at_ms: build.submitted_at_ms,
                     priority: build.priority,
                     done,
@@ -276,6 +321,36 @@ impl Overview {
             ..Overview::default()
         }
     }
+}
+
+impl BuildSummary {
+    /// Its phase in one word.
+    pub fn state(&self) -> String {
+        if self.state.is_empty() {
+            self.phase.to_string()
+        } else {
+            self.state.clone()
+        }
+    }
+}
+
+/// In version 0.4 the client wrote the table of a prediction, so the ledger cannot tell whether that exists.
+fn state_word(search: Option<&Build>, phase: &BuildPhase) -> String {
+    let has_ended = matches!(phase, BuildPhase::Ended { .. });
+    match search.filter(|build| has_ended && build.table.is_some()) {
+        Some(build) if build.table_failure().is_some() => "failed".into(),
+        Some(_) => "ended".into(),
+        None => phase.to_string(),
+    }
+}
+
+/// A phase that clients of every release can read.
+fn released_phase(phase: &BuildPhase) -> BuildPhase {
+    let mut released = phase.clone();
+    if let (BuildPhase::Ended { ending, .. }, Some(reason)) = (&mut released, phase.reason()) {
+        *ending = Ending::Refused(reason.into());
+    }
+    released
 }
 
 impl std::fmt::Display for TaskStatus {
@@ -291,18 +366,16 @@ impl std::fmt::Display for TaskStatus {
 
 impl std::fmt::Display for BuildPhase {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        use crate::ledger::Ending;
         f.pad(match self {
             BuildPhase::Running => "running",
             BuildPhase::Paused => "paused",
             BuildPhase::Cancelled => "cancelled",
-            BuildPhase::Ended {
-                ending: Ending::Done, ..
-            } => "done",
-            BuildPhase::Ended {
-                ending: Ending::Refused(_),
-                ..
-            } => "refused",
+            BuildPhase::Ended { ending, .. } => match ending {
+                Ending::Done => "done",
+                Ending::Refused(_) => "refused",
+                Ending::Failed(_) => "failed",
+                Ending::Stopped(_) => "stopped",
+            },
         })
     }
 }

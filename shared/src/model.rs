@@ -7,6 +7,8 @@
 
 mod calibration;
 mod classes;
+mod graph;
+mod identity;
 mod kind;
 mod rules;
 mod settings;
@@ -16,6 +18,7 @@ pub use calibration::Calibration;
 #[cfg(feature = "class-names")]
 pub use classes::{composed, outputs_of};
 pub use classes::{served_names, short_name};
+pub use graph::graph_digest;
 pub use kind::{Answer, Kind, KindFacts};
 pub use rules::{Blank, DetectorLoss, Parts, Rules, Scale, Scores};
 pub use settings::{Settings, Source};

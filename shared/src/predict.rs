@@ -1,19 +1,20 @@
 //! The rounds in which a source becomes a table of answers. The planner chooses each, and workers report what they have found.
 
+mod audit;
+
+pub use audit::{AuditCounts, Tally};
+
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
 use crate::format::Format;
 use crate::model::{Calibration, Model, is_sure};
+use crate::package::Students;
 use crate::random::Random;
-use crate::task::{Backbone, ConvertStep, Lesson, TrainTask};
-use serde::{Deserialize, Serialize};
+use crate::task::{Backbone, Lesson, TrainTask};
+use serde::{Deserialize, Serialize, Serializer};
 
-/// A round has about so many units, as long as each takes from the first to the second number of seconds, and has at most so many files.
-const UNITS: usize = 2048;
-const UNIT_SECONDS: [f64; 2] = [0.5, 60.0];
-const UNIT_FILES_MAX: usize = 2048;
-/// The files in a unit that makes a lesson of all.
-const LESSON_FILES: usize = 64;
+/// A proof looks for suspect classes in the samples of earlier proofs too, going back by about this number of images.
+const EARLIER_IMAGES: u64 = 50_000;
 
 /// What happens to the images of a round.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -88,7 +89,7 @@ pub struct Course {
 }
 
 /// What a student says about an image.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Guess {
     /// See [`Model::confidence`].
@@ -129,7 +130,7 @@ pub struct Findings {
     pub bytes_read: u64,
     /// The images whose values came from columns.
     pub from_columns: u64,
-    /// The model's classes for each image that was taught, proved or audited.
+    /// The model's classes for each image that was taught or proved.
     pub classes: Vec<Vec<u16>>,
     /// For the same images, unless they were taught.
     pub guesses: Vec<Guess>,
@@ -143,6 +144,9 @@ pub struct Findings {
     pub lessons: Vec<Lesson>,
     /// See [`Stage::Learn`].
     pub students: Vec<Learned>,
+    /// What the students of a package would have changed.
+    #[serde(skip_serializing_if = "AuditCounts::is_empty")]
+    pub audit: AuditCounts,
 }
 
 /// The time for some images.
@@ -165,7 +169,7 @@ pub struct Round {
     pub limits: Option<Digest>,
     /// Stands for all files of the source. A proof holds only for the same ones.
     pub listing: Digest,
-    /// Until it has ended, only the time that the command itself has taken.
+    /// Until it has ended, only the time of its set-up.
     pub findings: Findings,
 }
 
@@ -181,23 +185,64 @@ pub fn draw<T>(files: &mut [T], count: usize, seed: u64) -> &mut [T] {
     &mut files[..count]
 }
 
-impl Stage {
-    /// That of its tasks.
-    pub fn step(&self) -> ConvertStep {
-        if matches!(self, Stage::Learn(_)) {
-            ConvertStep::Learn
-        } else {
-            ConvertStep::Predict
+/// The position of the first round whose sample a proof after all these rounds still looks at.
+pub fn first_recent_sample(rounds: &[Round]) -> usize {
+    let mut images = 0;
+    let is_enough = |round: &Round| {
+        if matches!(round.stage, Stage::Prove(_)) {
+            images += round.findings.answered;
+        }
+        images >= EARLIER_IMAGES
+    };
+    rounds.iter().rposition(is_enough).unwrap_or(0)
+}
+
+/// Leaves out what the planner does not need of a table's earlier rounds, because they pass through the ledger in every run. All rounds
+/// keep their positions. `students` are those of the package.
+pub fn for_planner(mut rounds: Vec<Round>, students: Option<&Students>) -> Vec<Round> {
+    let latest = rounds
+        .chunk_by(Round::shares_proof_with)
+        .next_back()
+        .unwrap_or_default();
+    let is_proof_used = latest
+        .iter()
+        .any(|round| matches!(round.stage, Stage::Cascade(_)));
+    let first_latest = rounds.len() - latest.len();
+    let first_recent = first_recent_sample(&rounds[..first_latest]);
+    let protected = students.map_or(&[][..], |students| &students.protected);
+    for (position, Round { stage, findings, .. }) in rounds.iter_mut().enumerate() {
+        findings
+            .audit
+            .keep_classes(|class| protected.iter().any(|(other, _)| *other == class));
+        if position < first_latest || is_proof_used {
+            findings.scores = Vec::new();
+        }
+        // The proofs of version 0.4.0 are checked again in every run.
+        if position < first_recent && matches!(stage, Stage::Prove(gate) if gate.sampling.is_some()) {
+            findings.classes = Vec::new();
+            findings.guesses = Vec::new();
+            findings.guesses_for_errors = Vec::new();
         }
     }
+    rounds
+}
 
-    /// The files in each unit of a round with so many, if one takes about so many seconds.
-    pub fn unit_files(&self, files: usize, seconds: f64) -> usize {
-        if matches!(self, Stage::Teach { .. }) {
-            return LESSON_FILES;
+impl Round {
+    /// Whether one proof covers this round and the next, because they have the same limits and files.
+    pub fn shares_proof_with(&self, next: &Round) -> bool {
+        (self.limits, self.listing) == (next.limits, next.listing)
+    }
+
+    /// Turns the audited images that version 0.4.0 has listed into [`Findings::audit`].
+    pub fn with_counted_audits(mut self) -> Round {
+        if self.stage == Stage::Package {
+            let classes = std::mem::take(&mut self.findings.classes);
+            let guesses = std::mem::take(&mut self.findings.guesses);
+            for (of_model, guess) in classes.iter().zip(&guesses) {
+                self.findings.audit.record(of_model, &guess.classes);
+            }
         }
-        let [least, most] = UNIT_SECONDS.map(|own| ((own / seconds) as usize).clamp(1, UNIT_FILES_MAX));
-        (files / UNITS).clamp(least, most)
+        self
     }
 }
 
@@ -220,7 +265,22 @@ impl Guess {
     }
 }
 
+/// A proof has many guesses, so they are written without field names. Both forms are read.
+impl Serialize for Guess {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.confidence, &self.classes).serialize(serializer)
+    }
+}
+
 impl Findings {
+    /// Whether the planner can calculate with them.
+    pub(crate) fn is_plausible(&self) -> bool {
+        let times = [self.seconds, self.model.seconds, self.student.seconds];
+        times.into_iter().all(f64::is_finite)
+            && self.guesses.len() <= self.classes.len()
+            && self.audit.is_plausible()
+    }
+
     /// Adds those of the next unit.
     pub fn add(&mut self, more: Findings) {
         self.seconds += more.seconds;
@@ -235,6 +295,7 @@ impl Findings {
         self.scores.extend(more.scores);
         self.lessons.extend(more.lessons);
         self.students.extend(more.students);
+        self.audit.add(more.audit);
     }
 }
 

@@ -10,6 +10,7 @@
 mod alternating;
 mod codec;
 mod columns;
+mod conversion;
 mod convert;
 mod design;
 mod display;
@@ -20,10 +21,12 @@ mod faster;
 mod files;
 mod guess;
 mod input;
+mod job;
 mod kind;
 mod lessons;
 mod model;
 mod nets;
+mod prediction;
 mod profile;
 mod speed;
 mod storage;
@@ -35,6 +38,7 @@ mod versions;
 pub use alternating::{AlternatingTask, FinalistTimes, NetRuntime};
 pub use codec::{Codec, CodecFacts, FileType};
 pub use columns::{ColumnsMade, ColumnsTask};
+pub use conversion::{ConversionOutcome, ConversionRound, ConversionStep};
 pub use convert::{ConvertStep, ConvertTask, Portion};
 pub use design::{ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
@@ -44,9 +48,11 @@ pub use faster::{Cascade, CascadeStep, FasterStep, LastStep, Lightened, StepTime
 pub use files::{BadFiles, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};
+pub use job::{ConversionTask, JobRun, PredictionTask};
 pub use lessons::{Backbone, Lesson, Lessons};
 pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed, Sketch};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
+pub use prediction::{Activity, PredictionOutcome, PredictionStep, RoundChoice, TableCount, Trust};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
 pub use speed::{BatchTimes, Conditions, Measured, StepCost};
 pub use storage::{ImageBytes, SizesTask, Storage};
@@ -101,8 +107,12 @@ pub enum Task {
     Table(TableTask),
     /// Run a model on original files and on stored ones.
     Model(ModelTask),
-    /// Convert a portion of a source, or answer it.
+    /// Convert a portion of a source, for a client from before version 0.5.0.
     Convert(ConvertTask),
+    /// Do one step of a prediction.
+    Prediction(PredictionTask),
+    /// Do one step of a conversion.
+    Conversion(ConversionTask),
 }
 
 /// The outcome of a task. It holds only facts and object keys: the data itself stays in the base.
@@ -194,6 +204,18 @@ pub enum Outcome {
     Measured(Measured),
     /// Outcome of [`Task::Convert`].
     Converted,
+    /// Outcome of [`Task::Prediction`].
+    Prediction {
+        /// What the step has found.
+        found: PredictionOutcome,
+        /// The CPU seconds of the step that the findings of no round count.
+        seconds: f64,
+    },
+    /// Outcome of [`Task::Conversion`].
+    Conversion {
+        /// What the step has found.
+        found: ConversionOutcome,
+    },
 }
 
 impl Task {
@@ -215,6 +237,8 @@ impl Task {
             Task::Table(task) => task,
             Task::Model(task) => task,
             Task::Convert(task) => task,
+            Task::Prediction(task) => task,
+            Task::Conversion(task) => task,
         }
     }
 
@@ -237,6 +261,8 @@ impl Task {
             Task::Table(_) => "table",
             Task::Model(_) => "model",
             Task::Convert(_) => "convert",
+            Task::Prediction(_) => "prediction",
+            Task::Conversion(_) => "conversion",
         }
     }
 
@@ -285,6 +311,7 @@ impl Task {
             Task::Model(task) => task.release(),
             Task::Convert(task) if task.step.is_of_table() => Release::V0_4,
             Task::Convert(task) => A55b8344.max(V0_3.when(task.run.is_some())),
+            Task::Prediction(_) | Task::Conversion(_) => Release::V0_5,
         }
     }
 
@@ -419,6 +446,8 @@ impl Outcome {
             | Outcome::Compared(_)
             | Outcome::Sketches { .. }
             | Outcome::Converted
+            | Outcome::Prediction { .. }
+            | Outcome::Conversion { .. }
             | Outcome::Table { .. }
             | Outcome::ProfileFinalists(_)
             | Outcome::ProfileAlternating { .. } => Vec::new(),
@@ -450,6 +479,8 @@ impl Outcome {
             | Outcome::Compared(_)
             | Outcome::Sketches { .. }
             | Outcome::Converted
+            | Outcome::Prediction { .. }
+            | Outcome::Conversion { .. }
             | Outcome::Table { .. }
             | Outcome::ProfileFinalists(_)
             | Outcome::ProfileAlternating { .. } => 0,

@@ -152,7 +152,8 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
         [false, false, false, true]
     );
 
-    let running = group.asking(&words(&format!("{COLUMNS} workers")));
+    let submitted = part("workers --detach --priority 3");
+    let id = submitted["build"].as_str().unwrap();
     assert!(within(PATIENCE, || ["round.0/read/0", "round.0.done"]
         .iter()
         .any(|end| sandbox
@@ -162,19 +163,36 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
     group.end_worker("w1", Signal::KILL);
     // Under the same name, it frees its task without a wait for the lease.
     group.start_worker("w1", &[]);
-    assert_eq!(running.finish(PATIENCE).json()["new"]["images"], 1199);
+    let is_done = |line: &str| line.contains(id) && line.contains(" done ");
+    assert!(within(PATIENCE, || group
+        .ask(&["ls"])
+        .ok()
+        .stdout
+        .lines()
+        .any(is_done)));
+    let base = Base::open(&sandbox.url("workers")).unwrap();
+    let format = dataset::format_for(&base, &dataset::load_by_name(&base, "small").unwrap(), "small");
+    assert_eq!(format.unwrap().to_string(), "1x1-b8-k5-q20");
     let [alone, parts, workers] =
         ["alone", "parts", "workers"].map(|out| contents(&sandbox, &format!("{out}/columns")));
     assert!(alone.len() == 2 && alone == parts && alone == workers);
 
     write_shard(&sandbox, 12);
-    assert_eq!(
-        group.ask(&words(&format!("{COLUMNS} workers"))).json()["new"]["images"],
-        100
+    let summary = group.ask(&words(&format!("{COLUMNS} workers"))).json();
+    assert!(
+        summary["new"]["images"] == 100 && summary["earlier"]["images"] == 1199,
+        "{summary}"
     );
+    shard(
+        &sandbox.path("bad/train-0000.tar"),
+        (0..2).map(|key| (key, key, b"no image".to_vec())),
+    );
+    let why = group
+        .ask(&words("convert bad --like small --as webp-75 --out nothing"))
+        .refused();
+    assert!(why.contains("failed") && why.contains("no usable image"), "{why}");
     group.end();
     run(&sandbox, "data verify small --base workers").ok();
-    let base = Base::open(&sandbox.url("workers")).unwrap();
     let parts = with_appended(&base, &dataset::load_by_name(&base, "small").unwrap()).unwrap();
     assert_eq!(parts.len(), 2);
     let labels = dataset::load_labels(&base, &parts[0]).unwrap();

@@ -63,7 +63,6 @@ fn a_client_can_neither_read_nor_replace_a_workers_files() {
         .finish(PATIENCE)
         .ok();
     symlink(path("private"), path("shared/claimed/checks")).unwrap();
-    // Client and workers list the result with the same code, so the client refuses first.
     let running = convert(&group, FILES, "shared/photos --out shared/claimed");
     let why = running.finish(PATIENCE).refused();
     assert!(why.contains("claimed/checks is a link"), "{why}");
@@ -147,7 +146,7 @@ fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
     let mut group = limited(&sandbox);
     let wrong = "shared/photos --out elsewhere";
     let assert_unharmed = |group: &Group| {
-        let tasks = group.ask(&["status", "--tasks"]).ok().stdout;
+        let tasks = group.ask(&["status", "small", "--tasks"]).ok().stdout;
         assert!(!tasks.contains("abandoned"), "{tasks}");
         assert!(within(PATIENCE, || !group
             .ask(&["ls"])
@@ -157,7 +156,7 @@ fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
     };
     let why = convert(&group, FILES, wrong).finish(PATIENCE).refused();
     assert!(
-        why.contains("withdrawn") && why.contains("elsewhere is outside"),
+        why.contains("has failed") && why.contains("elsewhere is outside"),
         "{why}"
     );
     assert_eq!(group.workers()[0]["troubles"], json!([]));
@@ -167,10 +166,11 @@ fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
         .finish(PATIENCE)
         .ok();
     assert!(
-        right.stderr.contains("60 of 60") && !right.stderr.contains("chain"),
+        right.stderr.contains("submitted build convert-"),
         "{}",
         right.stderr
     );
+    assert_eq!(right.json()["new"]["images"], 60);
     assert!(
         !group
             .end_worker("limited", Signal::TERM)
@@ -186,7 +186,7 @@ fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
         |out: &str| convert(&group, FILES, &format!("gone --out {out} --withdraw")).finish(PATIENCE);
     assert!(withdraw("misspelt").refused().contains("elsewhere"));
     withdraw("elsewhere").ok();
-    assert!(waiting.finish(PATIENCE).refused().contains("a user asked"));
+    assert!(waiting.finish(PATIENCE).refused().contains("was cancelled"));
     assert_unharmed(&group);
 
     group.start_worker("free", &[]);

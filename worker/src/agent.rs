@@ -25,6 +25,7 @@ mod shutdown;
 
 use crate::hardware::Device;
 use crate::runner::protocol::Job;
+use crate::stages::jobs::JobTask;
 use crate::stages::{self, Cadence};
 use child::{Recipe, Runner};
 use home::Home;
@@ -362,7 +363,7 @@ impl Agent {
             token,
             weights,
         };
-        let (result, reads) = match self.refusal(&base) {
+        let (result, reads) = match self.refusal(&task, &base) {
             Some(failure) => (Err(failure), Reads::default()),
             None => self.attempt(job, &build, &base).await?,
         };
@@ -380,10 +381,12 @@ impl Agent {
     }
 
     /// Why this worker hands back a task without starting it.
-    fn refusal(&self, base: &str) -> Option<Failure> {
+    fn refusal(&self, task: &Task, base: &str) -> Option<Failure> {
         let ends = self.shutdown.request();
         let ends = ends.map(|request| Failure::new(FailureClass::Preempted, request.reason));
-        ends.or_else(|| self.home.as_ref()?.refuses(base))
+        // A prediction or a conversion needs no base, and the runner keeps it within the allowed places.
+        let home = self.home.as_ref().filter(|_| JobTask::of(task).is_none());
+        ends.or_else(|| home?.refuses(base))
     }
 
     async fn attempt(

@@ -7,11 +7,15 @@
 
 pub mod arguments;
 mod inbox;
+pub mod local;
 mod meter;
 pub mod protocol;
 
+use crate::stages::jobs::{JobContext, JobTask};
+use crate::stages::predict::{Learn, Resources};
 use crate::stages::{Attempt, Cadence, Observer, Progress};
 use imgcalc_data::{Base, Cache, dataset};
+use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::dataset::manifest_key;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task};
 use inbox::Ending;
@@ -27,6 +31,9 @@ pub const MEASURE_LIMIT: Duration = Duration::from_millis(250);
 
 /// The stages of a runner's program, with what they keep between tasks.
 pub trait Stages: Sized {
+    /// Trains the students of predictions.
+    const LEARN: Option<Learn> = None;
+
     fn open(options: &Options) -> Result<Self, Failure>;
     fn base(&self) -> &Base;
     fn run(&mut self, task: &Task, attempt: Attempt, observer: &mut dyn Observer)
@@ -39,7 +46,7 @@ pub trait Stages: Sized {
 
 #[derive(Debug)]
 pub struct Options {
-    /// URL of the base that all jobs use.
+    /// URL of the base that the tasks of searches use.
     pub base: String,
     /// Caches data read from a remote base.
     pub cache: Option<Arc<Cache>>,
@@ -87,9 +94,10 @@ pub fn run<S: Stages>(options: Options) -> io::Result<()> {
     }
     let inbox = inbox::open();
     let mut context: Option<S> = None;
+    let mut job_context = JobContext::default();
     for received in inbox {
         let result = match received {
-            Ok((job, ending)) => attempt(&options, &mut context, &job, ending),
+            Ok((job, ending)) => attempt(&options, &mut context, &mut job_context, &job, ending),
             Err(bad) => Err(Failure::application(format!(
                 "the runner cannot read a request: {bad}"
             ))),
@@ -105,6 +113,7 @@ pub fn run<S: Stages>(options: Options) -> io::Result<()> {
 fn attempt<S: Stages>(
     options: &Options,
     context: &mut Option<S>,
+    job_context: &mut JobContext,
     job: &Job,
     ending: Arc<Ending>,
 ) -> Result<Outcome, Failure> {
@@ -112,6 +121,17 @@ fn attempt<S: Stages>(
         return Err(Failure::machine(why));
     }
     let result = guarded(|| {
+        let mut observer = Reporter { ending };
+        if let Some(task) = JobTask::of(&job.task) {
+            let resources = Resources {
+                threads: options.threads,
+                gpus: crate::hardware::uses_gpu().into(),
+                learn: S::LEARN,
+            };
+            return meter::run(Reads::default, &job.task, || {
+                job_context.run(task, job.token, resources, &mut observer)
+            });
+        }
         let context = match context {
             Some(context) => context,
             None => context.insert(S::open(options)?),
@@ -120,11 +140,12 @@ fn attempt<S: Stages>(
             token: job.token,
             weights: job.weights.as_ref(),
         };
-        let mut observer = Reporter { ending };
         let base = context.base().clone();
-        let result = meter::run(&base, &job.task, || {
-            context.run(&job.task, attempt, &mut observer)
-        });
+        let result = meter::run(
+            || base.reads(),
+            &job.task,
+            || context.run(&job.task, attempt, &mut observer),
+        );
         result.map_err(|failure| match failure.class {
             FailureClass::BadData if !holds_data(&base, &job.task) => Failure::storage(format!(
                 "this machine cannot see the data in {}: {}; is the right disk mounted here, or AWS_ENDPOINT set as \
@@ -138,16 +159,22 @@ fn attempt<S: Stages>(
     result.unwrap_or_else(|panic| {
         // State that a panic may have damaged is discarded.
         *context = None;
-        if let Some(failure) = S::failure_of_panic(&panic) {
-            return Err(failure);
-        }
-        let message = format!("{} panicked: {panic}", job.task);
-        // This error means that the machine allows no more threads, for example because of a container's limits.
-        Err(match panic.contains("Resource temporarily unavailable") {
-            true => Failure::machine(message),
-            false => Failure::application(message),
-        })
+        *job_context = JobContext::default();
+        Err(panic_failure::<S>(&job.task, &panic))
     })
+}
+
+fn panic_failure<S: Stages>(task: &Task, panic: &str) -> Failure {
+    if let Some(failure) = S::failure_of_panic(panic) {
+        return failure;
+    }
+    let message = format!("{task} panicked: {panic}");
+    // This error means that the machine allows no more threads, for example because of a container's limits.
+    if panic.contains("Resource temporarily unavailable") {
+        Failure::machine(message)
+    } else {
+        Failure::application(message)
+    }
 }
 
 /// Whether this machine can see the dataset of a task, or any dataset if the task has none. The coordinators have
@@ -161,7 +188,7 @@ fn holds_data(base: &Base, task: &Task) -> bool {
 }
 
 /// The result of `work`, or the message of its panic.
-fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());

@@ -8,6 +8,7 @@ mod checkpoints;
 pub mod clocks;
 mod columns;
 mod convert;
+pub(crate) mod jobs;
 mod model;
 pub mod predict;
 pub mod probabilities;
@@ -20,9 +21,10 @@ use imgcalc_data::{Base, attempts};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{
-    ColumnsTask, ConvertStep, ConvertTask, Failure, FailureClass, FasterStep, ModelStep, ModelTask, Outcome,
-    SizesTask, Task, TaskId,
+    ColumnsTask, ConvertTask, Failure, FailureClass, FasterStep, ModelStep, ModelTask, Outcome,
+    PredictionStep, SizesTask, Task, TaskId,
 };
+use jobs::JobTask;
 
 pub use checkpoints::{Cadence, tidy};
 pub use imgcalc_shared::attempt::Progress;
@@ -32,7 +34,7 @@ pub use model::{drop_in, pairs, student_values};
 enum Stage<'a> {
     Columns(&'a ColumnsTask),
     Convert(&'a ConvertTask),
-    Predict(&'a ConvertTask),
+    Job(JobTask<'a>),
     Sizes(&'a SizesTask),
     Model(&'a ModelTask),
     Trainer,
@@ -41,11 +43,9 @@ enum Stage<'a> {
 fn stage_of(task: &Task) -> Stage<'_> {
     match task {
         Task::Columns(task) => Stage::Columns(task),
-        Task::Convert(task) => match task.step {
-            ConvertStep::Read | ConvertStep::Mix => Stage::Convert(task),
-            ConvertStep::Predict => Stage::Predict(task),
-            ConvertStep::Learn => Stage::Trainer,
-        },
+        Task::Convert(task) => Stage::Convert(task),
+        Task::Prediction(task) => Stage::Job(JobTask::Prediction(task)),
+        Task::Conversion(task) => Stage::Job(JobTask::Conversion(task)),
         Task::Sizes(task) => Stage::Sizes(task),
         Task::Model(task) => match task.step {
             ModelStep::Probe(_)
@@ -81,6 +81,12 @@ fn stage_of(task: &Task) -> Stage<'_> {
 
 pub(crate) fn needs_trainer(task: &Task) -> bool {
     matches!(stage_of(task), Stage::Trainer)
+        || matches!(task, Task::Prediction(task) if matches!(task.step, PredictionStep::Learn { .. }))
+}
+
+/// Whether the task runs nets on the images of a prediction.
+pub(crate) fn answers_images(task: &Task) -> bool {
+    matches!(task, Task::Prediction(task) if matches!(task.step, PredictionStep::Answer { .. }))
 }
 
 fn not_a_trainer() -> Failure {
@@ -95,7 +101,6 @@ pub struct Context {
     /// The model of the most recent task, if that had one.
     model: Option<model::Loaded>,
     conversion: Option<convert::Opened>,
-    lanes: Option<predict::Lanes>,
 }
 
 impl Context {
@@ -105,7 +110,6 @@ impl Context {
             threads,
             model: None,
             conversion: None,
-            lanes: None,
         }
     }
 
@@ -116,12 +120,10 @@ impl Context {
         }
         self.conversion
             .take_if(|_| !matches!(stage_of(task), Stage::Convert(_)));
-        self.lanes
-            .take_if(|_| !matches!(stage_of(task), Stage::Predict(_)));
     }
 
     /// The outcome of a portion of a pass. That is not to blame for an outage of the base, and waits as the build's other tasks do.
-    pub fn passed(&self, result: Result<(), Failure>) -> Result<Outcome, Failure> {
+    fn passed(&self, result: Result<(), Failure>) -> Result<Outcome, Failure> {
         match result {
             Err(failure) if self.base.shares_outage(&failure) => Err(Failure::machine(failure.message)),
             other => other.map(|()| Outcome::Converted),
@@ -151,11 +153,7 @@ impl Stages for Context {
                 let result = convert::run(task, &mut self.conversion, observer);
                 self.passed(result)
             }
-            Stage::Predict(task) => {
-                let machine = [self.threads.into(), crate::hardware::uses_gpu().into()];
-                let result = predict::run(task, machine, false, &mut self.lanes, observer);
-                self.passed(result)
-            }
+            Stage::Job(_) => Err(Failure::application(format!("{task} does not belong to a base"))),
             Stage::Sizes(task) => sizes::run(&self.base, task, observer),
             Stage::Model(of_model) => model::run(of_model, task.id(), attempt, self, observer),
             Stage::Trainer => Err(not_a_trainer()),

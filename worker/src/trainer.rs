@@ -14,9 +14,9 @@ pub const VERBS: [&str; 8] = [
     "add-weights",
     "doctor",
     "export-model",
-    "learn-portion",
     "pace",
     "package",
+    "run-trainer-tasks",
     "trial",
 ];
 

@@ -23,6 +23,9 @@ pub struct Waiting {
     pub hardware: Option<String>,
     /// URL of the base with their data.
     pub base: String,
+    /// Whether workers that are bound to another base can run them too, as with predictions and conversions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suits_any_base: bool,
     pub tasks: usize,
     /// Number of workers that they need in addition to the busy ones.
     pub workers: usize,

@@ -14,8 +14,11 @@ use commands::inputs::{data, nets, weights};
 use commands::recovery::{maintain, migrate, repair};
 use commands::search::{build, confirm, extend, find, plan, refine, submit};
 use commands::upkeep::{df, doctor, gc, inspect, rm};
+use imgcalc_client::job_spec::JobSpec;
+use imgcalc_client::spec_file::AnySpec;
 use imgcalc_client::target::{Target, TargetArgs};
 use imgcalc_coordinator::ledger::Wanted;
+use imgcalc_planning::job::JobKind;
 use imgcalc_program::logging;
 use show::output::Exit;
 use std::process::ExitCode;
@@ -66,7 +69,7 @@ enum Verb {
     /// All nets get equal training, and are compared in pairs on unseen images. Options that are left out keep their values
     /// from the build's last confirmation.
     Confirm(confirm::Args),
-    /// Continue a build's search with a larger budget.
+    /// Continue a build with a larger budget.
     Extend(extend::Args),
     /// Write the recommended net to a package: one ONNX file, ready to serve.
     ///
@@ -80,7 +83,7 @@ enum Verb {
     Report(report::Args),
     /// List builds.
     Ls(ls::Args),
-    /// Show the progress of a build, such as a run of `find`.
+    /// Show the progress of a build, such as a run of `find` or `predict`.
     Status(status::Args),
     /// Explain why a trial was started, continued, stopped or copied, why a net was trained or left out, or why a
     /// format was recommended. After a sensitivity analysis, explain what matters in a format.
@@ -179,9 +182,18 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         match cli.verb {
             Verb::Predict(arguments) => predict::run(*arguments, target).await,
             Verb::Find(arguments) => find::run(*arguments, &target()?).await,
-            Verb::Build(arguments) => build::run(arguments, &target()?).await,
+            Verb::Build(arguments) => match arguments.read_spec()? {
+                AnySpec::Search(file) => build::run(arguments, &file, &target()?).await,
+                AnySpec::Job(spec) => run_job(&spec, arguments.job_options()?, target()?).await,
+            },
             Verb::Coordinator(arguments) => coordinator::run(arguments, &target()?).await,
-            Verb::Submit(arguments) => submit::run(arguments, &target()?).await,
+            Verb::Submit(arguments) => match arguments.read_spec()? {
+                AnySpec::Search(file) => submit::run(arguments, &file, &target()?).await,
+                AnySpec::Job(spec) => {
+                    let target = target()?;
+                    run_job(&spec, arguments.job_options(&target).await?, target).await
+                }
+            },
             Verb::Plan(arguments) => plan::run(arguments, target().ok().as_ref()).await,
             Verb::Explore(arguments) => explore::run(arguments, &target()?).await,
             Verb::Refine(arguments) => refine::run(arguments, &target()?).await,
@@ -228,4 +240,12 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     // Open streams must not keep the process alive.
     runtime.shutdown_background();
     done
+}
+
+/// Runs the command that a spec stands for, with further options.
+async fn run_job(spec: &JobSpec, options: Vec<String>, target: Target) -> anyhow::Result<()> {
+    match spec.kind {
+        JobKind::Prediction => predict::run(spec.arguments(options)?, || Ok(target)).await,
+        JobKind::Conversion => convert::run(spec.arguments(options)?, &target).await,
+    }
 }

@@ -6,6 +6,7 @@ pub(crate) mod budgets;
 pub(crate) mod embedding;
 pub(crate) mod faster;
 pub(crate) mod image_progress;
+pub(crate) mod job;
 pub(crate) mod lead;
 pub(crate) mod net_search;
 pub(crate) mod output;

@@ -20,7 +20,7 @@ pub async fn retry_tasks(
     target: &Target,
 ) -> anyhow::Result<(BuildId, u64)> {
     let mut source = target.source().await?;
-    let id = source.find(Some(build)).await?;
+    let id = source.find_any(Some(build)).await?.id;
     let tasks = match source {
         Source::Running(group) => {
             let request = RetryRequest {
@@ -49,7 +49,7 @@ pub async fn direct(
     target: &Target,
 ) -> anyhow::Result<BuildId> {
     let mut source = target.source().await?;
-    let id = source.find(Some(build)).await?;
+    let id = source.find_any(Some(build)).await?.id;
     match source {
         Source::Running(group) => {
             let request = DirectRequest {

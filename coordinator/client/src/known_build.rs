@@ -19,7 +19,7 @@ pub async fn identify(
     let mut views = Vec::new();
     if let Some(source) = source {
         for summary in source.overview().await?.builds {
-            if summary.id.name() == build.name {
+            if summary.job.is_none() && summary.id.name() == build.name {
                 views.push(source.view(&summary.id).await?);
             }
         }

@@ -1,10 +1,11 @@
 //! What the command line and the page both ask of coordinators, or of a data directory on which none is running.
 //!
-//! - Where the ledger is: [`target`], [`source`], [`data_dir`], [`offline`], [`copy`], [`old_ledger`].
+//! - Where the ledger is: [`target`], [`source`], [`listed`], [`data_dir`], [`offline`], [`copy`], [`old_ledger`].
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
 //!   [`control`], [`refinement`], [`confirm`], [`classes`], [`known_build`], [`label_table`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
 //!   [`lead`], [`names`], [`table`], [`units`].
+//! - Predictions and conversions: [`job_spec`], [`job`], [`job_status`].
 //!
 //! Nothing here writes to stdout.
 
@@ -17,10 +18,14 @@ pub mod data_dir;
 pub mod dry_run;
 pub mod earlier_students;
 pub mod first_weights;
+pub mod job;
+pub mod job_spec;
+pub mod job_status;
 pub mod known_build;
 pub mod label_table;
 pub mod lead;
 pub mod limits;
+pub mod listed;
 pub mod logs;
 pub mod min_accuracy;
 pub mod missing_worker;

@@ -7,6 +7,7 @@ use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::BytesRead;
 use imgcalc_planning::plan::{Forecast, PartDone, Plan, Planned, Results, Stage, Work};
 use imgcalc_program::printable;
+use imgcalc_shared::attempt::Warnings;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, Input, Outcome, Start, Task, TaskId, TrainTask};
 use serde::Serialize;
@@ -201,12 +202,17 @@ pub fn group_warning(members: &[MemberView]) -> Option<String> {
     )))
 }
 
+/// What workers have reported, as one line each.
+pub fn worker_warnings(warnings: &Warnings) -> Vec<String> {
+    let store = warnings.silent_store.iter();
+    let store = store.map(|url| format!("the store {url} does not answer; the workers keep trying"));
+    let model = warnings.cpu_fallback.iter();
+    let model = model.map(|why| format!("the model fell back to the CPU: {why}"));
+    store.chain(model).map(printable).collect()
+}
+
 /// What slows the build, as one line each.
 pub fn warnings(view: &BuildView) -> Vec<String> {
-    let store = view.warnings.silent_store.iter();
-    let store = store.map(|url| format!("the store {url} does not answer; the workers keep trying"));
-    let model = view.warnings.cpu_fallback.iter();
-    let model = model.map(|why| format!("the model fell back to the CPU: {why}"));
     let build = &view.build;
     let moved = (build.class() != build.hardware && !build.is_retimed()).then(|| {
         format!(
@@ -215,7 +221,10 @@ pub fn warnings(view: &BuildView) -> Vec<String> {
             build.class()
         )
     });
-    store.chain(model).chain(moved).map(printable).collect()
+    worker_warnings(&view.warnings)
+        .into_iter()
+        .chain(moved.map(printable))
+        .collect()
 }
 
 /// Whether an attempt waits for a store, or all have given up on it for now.

@@ -1,12 +1,14 @@
 //! Where subcommands read builds from: running coordinators, or the ledger in a data directory.
 
 use crate::data_dir::DataDir;
+use crate::job::explain_old_group;
+use crate::listed::{self, ListedBuild};
 use crate::old_ledger;
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::State;
 use imgcalc_coordinator::peer::{NodeError, read_state};
 use imgcalc_coordinator::replica::log::LogError;
-use imgcalc_coordinator::view::{self, BuildView, Members, Overview, Removal};
+use imgcalc_coordinator::view::{self, BuildView, JobView, Members, Overview, Removal};
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::BuildId;
 use imgcalc_proto::client::LeaderClient;
@@ -14,7 +16,9 @@ use imgcalc_proto::from_wire;
 use imgcalc_proto::security::Credentials;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::peers_client::PeersClient;
-use imgcalc_proto::v1::{GetRequest, MembersRequest, NeedsRequest, OverviewRequest, RemoveRequest};
+use imgcalc_proto::v1::{
+    GetJobRequest, GetRequest, MembersRequest, NeedsRequest, OverviewRequest, RemoveRequest,
+};
 use std::time::{Duration, Instant};
 
 /// How long to wait for a process that holds the directory but has not published its address yet.
@@ -103,6 +107,7 @@ impl Source {
         }
     }
 
+    /// The view of a search.
     pub async fn view(&mut self, build: &BuildId) -> anyhow::Result<BuildView> {
         match self {
             Source::Running(group) => {
@@ -116,11 +121,34 @@ impl Source {
         }
     }
 
-    /// Finds the build that `text` refers to: by id, by name (the one that was last asked for), or by an id prefix if only
-    /// one build matches. Without `text`, returns the latest build.
+    /// The view of a prediction or a conversion. Its results and attempts can be many, so they come only on request.
+    pub async fn job_view(&mut self, build: &BuildId, with_results: bool) -> anyhow::Result<JobView> {
+        match self {
+            Source::Running(group) => {
+                let request = GetJobRequest {
+                    build: build.to_string(),
+                    with_results,
+                };
+                let reply = group
+                    .call(BuildsClient::get_job, request)
+                    .await
+                    .map_err(explain_old_group)?;
+                Ok(from_wire("view", &reply.view_json)?)
+            }
+            Source::Offline(state) => {
+                JobView::of(state, build, with_results).with_context(|| format!("there is no build {build}"))
+            }
+        }
+    }
+
+    /// Finds a build of any kind; see [`listed::find`].
+    pub async fn find_any(&mut self, text: Option<&str>) -> anyhow::Result<ListedBuild> {
+        listed::find(&self.builds().await?, text).cloned()
+    }
+
+    /// Finds a search. Without `text`, returns the latest one.
     pub async fn find(&mut self, text: Option<&str>) -> anyhow::Result<BuildId> {
-        let ids: Vec<BuildId> = self.searches().await?.into_iter().map(|(id, _)| id).collect();
-        find_among(&ids, text)
+        listed::find_search(&self.builds().await?, text)
     }
 
     /// The same for a command that needs a search with `--faster`, or one without. A name then never stands for the other kind
@@ -134,60 +162,30 @@ impl Source {
         }
     }
 
-    /// All builds in the order of their latest submissions, each with whether it searches for a faster model.
+    /// All searches in the order of their latest submissions, each with whether it searches for a faster model.
     pub async fn searches(&mut self) -> anyhow::Result<Vec<(BuildId, bool)>> {
-        Ok(match self {
-            // An overview would plan every build.
-            Source::Offline(state) => {
-                let builds = state.builds_as_asked().into_iter();
-                builds
-                    .map(|(id, own)| (id.clone(), own.build.faster().is_some()))
-                    .collect()
-            }
-            Source::Running(_) => {
-                let builds = self.overview().await?.builds.into_iter();
-                builds.map(|own| (own.id, own.faster)).collect()
-            }
-        })
+        let searches = self
+            .builds()
+            .await?
+            .into_iter()
+            .filter(|build| build.job.is_none());
+        Ok(searches.map(|build| (build.id, build.is_faster)).collect())
+    }
+
+    /// All builds in the order of their latest submissions.
+    pub async fn builds(&mut self) -> anyhow::Result<Vec<ListedBuild>> {
+        let overview = match self {
+            // Counting the tasks would plan every build.
+            Source::Offline(state) => Overview::of(state, |_| Some((0, 0))),
+            Source::Running(_) => self.overview().await?,
+        };
+        Ok(overview.builds.iter().map(ListedBuild::from).collect())
     }
 }
 
 /// What a search with or without `--faster` is called if the other one has its default name.
 pub fn second_name(name: &str, is_faster: bool) -> String {
     format!("{name}-{}", if is_faster { "faster" } else { "smaller" })
-}
-
-/// Finds a build as [`Source::find`] does. `ids` lists all builds, the latest last.
-pub fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId> {
-    let Some(text) = text else {
-        return ids
-            .last()
-            .cloned()
-            .context("there is no build yet; start one with `imgcalc find`");
-    };
-    let named = |id: &&BuildId| id.name() == text;
-    if let Some(found) = ids
-        .iter()
-        .find(|id| id.0 == text)
-        .or_else(|| ids.iter().rev().find(named))
-    {
-        return Ok(found.clone());
-    }
-    // An unset shell variable gives an empty string, which is a prefix of every id.
-    let begins = |id: &&BuildId| !text.is_empty() && id.0.starts_with(text);
-    let matching: Vec<&BuildId> = ids.iter().filter(begins).collect();
-    let list = |ids: &[&BuildId]| ids.iter().map(|id| id.0.as_str()).collect::<Vec<_>>().join(", ");
-    match matching.as_slice() {
-        [one] => Ok((*one).clone()),
-        [] if ids.is_empty() => {
-            bail!("there is no build {text:?}: there are no builds yet; start one with `imgcalc find`")
-        }
-        [] => {
-            let known: Vec<&BuildId> = ids.iter().collect();
-            bail!("there is no build {text:?}; there are: {}", list(&known))
-        }
-        several => bail!("{text:?} matches several builds: {}", list(several)),
-    }
 }
 
 /// Removes builds from the ledger of running coordinators. A dry run changes nothing.

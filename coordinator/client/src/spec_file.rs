@@ -1,8 +1,10 @@
 //! Turns a spec file into a build: reads the file, opens its base, and finds the dataset, the net's script
 //! and the initial weights there.
 
+use crate::job_spec::JobSpec;
 use anyhow::{Context, anyhow, bail};
 use imgcalc_data::{Base, dataset, local_files, nets};
+use imgcalc_planning::budget::Limit;
 use imgcalc_planning::spec::{DatasetFacts, FasterFacts, Spec, StartSpec, Surroundings};
 use imgcalc_program::{arguments, note};
 use imgcalc_shared::dataset::Manifest;
@@ -22,8 +24,31 @@ pub struct SpecFile {
     pub base: String,
 }
 
-/// Reads and checks a spec.
+#[derive(Debug)]
+pub enum AnySpec {
+    Search(Box<SpecFile>),
+    Job(JobSpec),
+}
+
+/// Reads and checks the spec of a search.
 pub fn read(path: &Path) -> anyhow::Result<SpecFile> {
+    read_with(path, parse)
+}
+
+/// Reads a spec of any kind. `budget` replaces the one that it has.
+pub fn read_any(path: &Path, budget: Option<Limit>) -> anyhow::Result<AnySpec> {
+    read_with(path, |bytes, folder| {
+        if let Some(mut job) = JobSpec::parse(text(bytes)?, folder)? {
+            job.budget = budget.or(job.budget);
+            return Ok(AnySpec::Job(job));
+        }
+        let mut file = parse(bytes, folder)?;
+        file.spec.budget = budget.or(file.spec.budget);
+        Ok(AnySpec::Search(Box::new(file)))
+    })
+}
+
+fn read_with<T>(path: &Path, parse: impl FnOnce(&[u8], &Path) -> anyhow::Result<T>) -> anyhow::Result<T> {
     anyhow::ensure!(
         !path.is_dir(),
         "{} is a folder; give the path of the spec, a TOML file",
@@ -35,8 +60,14 @@ pub fn read(path: &Path) -> anyhow::Result<SpecFile> {
     parse(&bytes, folder).with_context(|| format!("the spec {} cannot be built", path.display()))
 }
 
-/// Parses and checks a spec. Paths in it are relative to `folder`.
+/// Parses and checks the spec of a search. Paths in it are relative to `folder`.
 pub fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
+    if let Some(job) = JobSpec::parse(text(bytes)?, folder)? {
+        bail!(
+            "this is the spec of a {}, which only `imgcalc submit` and `imgcalc build` take",
+            job.kind
+        );
+    }
     let mut spec = Spec::parse(text(bytes)?)?;
     for file in spec
         .faster

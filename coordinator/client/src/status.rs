@@ -23,6 +23,9 @@ pub struct Headline<'a> {
     build: &'a BuildId,
     lead: Option<Summary>,
     state: String,
+    /// Why a prediction of version 0.4.0 has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
     refused: Option<&'a str>,
     tasks_done: usize,
     tasks_expected: usize,
@@ -78,7 +81,8 @@ impl<'a> Headline<'a> {
         Headline {
             build: &view.id,
             lead: Summary::of(answer),
-            state: view.phase.to_string(),
+            state: view.state(),
+            reason: view.build.table_failure(),
             refused: refusal(&view.phase),
             tasks_done,
             tasks_expected,

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 pub const COORDINATORS: &str = "coordinators ";
 
 /// Where to find coordinators, as given by [`TargetArgs`].
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Target {
     pub data_dir: DataDir,
     /// Addresses of coordinators of one group. If empty, the data directory is used.
@@ -166,7 +166,7 @@ impl Target {
         self.owner().await?.needs().await.map(Some)
     }
 
-    /// The build that `build` refers to, as described in [`Source::find`]. It must not be that of a table.
+    /// The search that `build` refers to, as described in [`Source::find`]. It must not be that of a table.
     pub async fn view(&self, build: Option<&str>) -> anyhow::Result<BuildView> {
         let mut source = self.source().await?;
         let id = source.find(build).await?;

@@ -1,4 +1,4 @@
-//! A build: a spec resolved against its dataset and hardware. Nothing else influences the outcome.
+//! The build of a search: a spec resolved against its dataset and hardware. Nothing else influences the outcome.
 
 mod amendment;
 mod classes;
@@ -19,13 +19,13 @@ use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
 use crate::confirm::Confirm;
 use crate::confirm::curve::spans;
-use crate::confirm::faster::Faster;
 use crate::confirm::model::{GALLERY_MAX, ModelSetup};
 use crate::design::Design;
 use crate::embedding::EmbeddingSearch;
 use crate::limit::Grant;
 use crate::search::{Budget, HyperSearch, JointSearch, NetSearch, Slots};
 use crate::sensitivity::Sensitivity;
+use crate::students::Faster;
 use crate::time_budget::TimeBudget;
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
@@ -121,7 +121,8 @@ pub struct Build {
     /// The confirmation that the spec asks for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirm: Option<Confirm>,
-    /// If it only runs the tasks of `imgcalc predict`, where their table is kept. The fields above then mean nothing.
+    /// Set only by version 0.4, in the builds that ran the tasks of `imgcalc predict`: where their table is kept. The fields above
+    /// then mean nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
     /// The budget with which it was first submitted; see [`Build::limit`]. Not part of the identity.

@@ -36,6 +36,10 @@ pub mod plan;
 pub mod deploy;
 pub mod placement;
 
+pub mod job;
+
+pub mod any_build;
+
 // Its path up to version 0.4.0.
 #[doc(hidden)]
 pub use students::predict;

@@ -24,7 +24,7 @@
 //!    and is about to ask for work: see [`Worker::returning`].
 //! 7. **A closed worker gets nothing,** and an excluded pair is never assigned. A task that failed on a machine
 //!    goes to another machine if any other could ever take it.
-//! 8. **A worker that is bound to a base** gets only tasks whose data is there.
+//! 8. **A worker that is bound to a base** gets only tasks whose data is there, and those of predictions and conversions.
 //! 9. **The training that most work waits for gets the most GPUs.** Before rules 5 and 6, a training takes the free
 //!    worker with the most GPUs, and by rule 4 the longest path chooses first. Baselines and compared strategies may be ready
 //!    earlier, so they leave one such worker free if another will do. Other tasks use one GPU, and take the worker with the fewest.
@@ -78,8 +78,8 @@ pub struct Ready {
     pub exclusive: bool,
     /// Hardware class it must run on; `None` if any will do.
     pub hardware: Option<String>,
-    /// The base that holds its data.
-    pub base: Arc<str>,
+    /// The base that holds its data; `None` if workers of any base may take it.
+    pub base: Option<Arc<str>>,
     /// The task whose weights it starts from.
     pub parent: Option<TaskId>,
     /// The family whose columns it reads or makes.
@@ -160,7 +160,7 @@ impl Ready {
             path: planned.path,
             exclusive: planned.task.is_profile(),
             hardware: planned.class().map(str::to_string),
-            base: base.clone(),
+            base: (planned.stage != Stage::Job).then(|| base.clone()),
             parent: planned.task.parent(),
             family: planned.task.family(),
             gpus: match (&planned.task, planned.stage) {

@@ -134,7 +134,13 @@ impl Readiness {
 impl Planned {
     /// A task whose cost and path are not known yet. It needs the training that it starts from, and `columns`,
     /// the task that makes the columns it reads.
-    fn of(id: TaskId, task: Task, stage: Stage, columns: Option<TaskId>, results: &dyn Results) -> Planned {
+    pub(crate) fn of(
+        id: TaskId,
+        task: Task,
+        stage: Stage,
+        columns: Option<TaskId>,
+        results: &dyn Results,
+    ) -> Planned {
         let needs: Vec<TaskId> = columns.into_iter().chain(task.parent()).collect();
         let is_at_hand = |need: &TaskId| results.outcome(need).is_some() && !results.is_lost(need);
         let status = match results.ended(&id) {

@@ -49,8 +49,21 @@ type Urgency = (Reverse<u64>, Stage, usize);
 impl Agenda {
     /// The plan must follow from these results. `free` returns whether a task is not leased.
     pub(super) fn of(plan: Plan, results: &dyn Results, free: impl Fn(&TaskId) -> bool) -> Agenda {
-        let (counts, trials_unknown) = (plan.counts(), plan.trials_unknown);
-        let tasks = plan.tasks;
+        let counts = plan.counts();
+        Agenda {
+            trials: plan.trials,
+            trials_unknown: plan.trials_unknown,
+            ..Agenda::of_tasks(plan.tasks, counts, results, free)
+        }
+    }
+
+    /// An agenda without a search over hyper-parameters. That of a job holds only the present step, but `counts` all tasks.
+    pub(super) fn of_tasks(
+        tasks: Vec<Planned>,
+        counts: (usize, usize),
+        results: &dyn Results,
+        free: impl Fn(&TaskId) -> bool,
+    ) -> Agenda {
         let mut agenda = Agenda {
             at: (0..).zip(&tasks).map(|(at, planned)| (planned.id, at)).collect(),
             dependants: BTreeMap::new(),
@@ -59,8 +72,8 @@ impl Agenda {
             work: BTreeSet::new(),
             left: BTreeMap::new(),
             counts,
-            trials: plan.trials,
-            trials_unknown,
+            trials: None,
+            trials_unknown: 0,
             pace: Pace::default(),
             foreseen: None,
             tasks,
@@ -197,7 +210,8 @@ impl Agenda {
             | Stage::Compared
             | Stage::Baseline
             | Stage::Confirm
-            | Stage::Final => was_last || self.tasks[at].decides,
+            | Stage::Final
+            | Stage::Job => was_last || self.tasks[at].decides,
         }
     }
 

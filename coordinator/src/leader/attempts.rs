@@ -4,6 +4,7 @@ use super::core::Core;
 use super::held::Held;
 use super::request::{Directive, ProgressUpdate, WorkerId};
 use crate::ledger::{Command, Effect};
+use imgcalc_planning::job::TaskRole;
 use imgcalc_shared::attempt::Verdict;
 use imgcalc_shared::task::{ColumnsMade, Failure, FailureClass, Outcome, TaskId};
 
@@ -36,6 +37,14 @@ impl Core {
         }
         if !update.log.is_empty() {
             self.logbook.write(&held.build, &held.worker.name, &update.log);
+        }
+        // The first report may only repeat what earlier attempts have done.
+        if held
+            .progress
+            .zip(update.progress)
+            .is_some_and(|(before, now)| before.step > 0 && now.step > before.step)
+        {
+            self.outages.succeeded(&held.build, &held.worker.name);
         }
         held.progress = update.progress;
         if let Some(now) = update.progress
@@ -73,6 +82,7 @@ impl Core {
             at_ms: now_ms,
         }) {
             Effect::Committed { .. } => {
+                self.note_job_result(task, token);
                 // All other attempts at this task are now void.
                 let others: Vec<u64> = self.workers.held.of_task(&task).collect();
                 for token in others {
@@ -116,6 +126,7 @@ impl Core {
         let given_up = matches!(effect, Effect::Quarantined { .. });
         if given_up || matches!(effect, Effect::Reopened { .. }) {
             self.start_backoff(task, failure.class, now_ms);
+            self.note_job_failure(task, now_ms);
         }
         if let Some(held) = held {
             let end = if given_up { "; abandoned" } else { "" };
@@ -129,6 +140,7 @@ impl Core {
         let record = &self.state.tasks()[&task];
         let failures = record.workers_failed(class).len();
         let counted = match class {
+            _ if TaskRole::of(&record.task) == Some(TaskRole::Answering) => 0,
             // The task is not to blame, so it can be leased again immediately.
             FailureClass::Preempted | FailureClass::Storage | FailureClass::Machine => 0,
             FailureClass::WorkerLost => failures.saturating_sub(LOST_MAX),
@@ -177,11 +189,11 @@ impl Core {
         }
     }
 
-    /// The base that an attempt reads and writes; also known for attempts that have ended.
+    /// The base that an attempt for a search reads and writes; also known for attempts that have ended.
     pub(super) fn base_of(&self, task: TaskId, token: u64) -> Option<String> {
         let mut attempts = self.state.tasks().get(&task)?.attempts.iter();
         let attempt = attempts.find(|attempt| attempt.token == token)?;
-        Some(self.state.builds().get(&attempt.build)?.build.base.clone())
+        Some(self.state.search(&attempt.build)?.base.clone())
     }
 }
 

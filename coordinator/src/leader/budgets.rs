@@ -1,4 +1,4 @@
-//! Keeps builds within their budgets: grants, tasks that must wait, and cutoffs. [`Situation::rule`] decides.
+//! Keeps searches within their budgets: grants, tasks that must wait, and cutoffs. [`Situation::rule`] decides.
 
 #[cfg(test)]
 mod tests;
@@ -25,7 +25,7 @@ impl Core {
         let mut grant = spending
             .grant(limit, self.state.last_order())
             .map_err(LeaderError::Refused)?;
-        if let Some(mut raised) = known.cloned()
+        if let Some(mut raised) = self.state.search(id).cloned()
             && self.state.account(id).answered_at_ms.is_some()
         {
             grant.is_new_look =
@@ -44,8 +44,11 @@ impl Core {
         if let Amendment::Grant(asked) = amendment {
             return self.grant_budget(id, asked.limit, now_ms).map(Amendment::Grant);
         }
-        if amendment.draws_on_budget() && self.has_budget(id) {
-            let mut build = self.state.builds()[id].build.clone();
+        if amendment.draws_on_budget()
+            && self.has_budget(id)
+            && let Some(search) = self.state.search(id)
+        {
+            let mut build = search.clone();
             if build.unfit(&amendment).is_none()
                 && build.amend(&amendment)
                 && let Some(least) = self.situation(id, &build, now_ms).shortfall()
@@ -93,16 +96,16 @@ impl Core {
         let mut deferred = BTreeSet::new();
         let mut cutoffs = Vec::new();
         for (id, agenda) in self.running_agendas().filter(|(id, _)| self.has_budget(id)) {
+            let Some(build) = self.state.search(id) else {
+                continue;
+            };
             let mut open = agenda.tasks().iter().filter(|planned| !planned.has_ended());
             let only_delivers = open.all(|planned| matches!(planned.stage, Stage::Columns | Stage::Final));
             if only_delivers || self.state.account(id).answered_at_ms.is_some() {
                 continue;
             }
             let mut outlook = earlier.remove(id);
-            match self
-                .situation(id, &self.state.builds()[id].build, now_ms)
-                .rule(&mut outlook)
-            {
+            match self.situation(id, build, now_ms).rule(&mut outlook) {
                 Ruling::Defer(tasks) => deferred.extend(tasks),
                 Ruling::Cut(cutoff) => cutoffs.push((id.clone(), cutoff)),
             }

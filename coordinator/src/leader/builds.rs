@@ -21,7 +21,7 @@ impl Core {
         build.limit_rules(self.state.format());
         let id = build.id();
         build.is_pinned &= self.state.format() >= Release::V0_4.ledger_format();
-        build.keep_students_of(self.state.builds().values().map(|stored| &stored.build));
+        build.keep_students_of(self.state.searches().map(|(_, stored)| stored));
         let budget = build
             .budget
             .map(|asked| self.grant_budget(&id, asked.limit, now_ms))

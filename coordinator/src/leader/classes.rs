@@ -29,7 +29,7 @@ impl Core {
             let wanted = ready.filter_map(|planned| planned.class());
             Some((
                 id.clone(),
-                self.refuge(&self.state.builds()[id].build, wanted.collect(), now_ms)?,
+                self.refuge(self.state.search(id)?, wanted.collect(), now_ms)?,
             ))
         };
         let moves: Vec<(BuildId, String)> = self.running_agendas().filter_map(refuge).collect();
@@ -47,8 +47,10 @@ impl Core {
 
     /// Brings a build back that has moved, if the user has now named its first class.
     pub(super) fn call_back(&mut self, id: &BuildId, now_ms: u64) -> Result<(), LeaderError> {
-        let build = &self.state.builds()[id].build;
-        if build.is_pinned && plain_class(build.class()) != build.hardware {
+        if let Some(build) = self.state.search(id)
+            && build.is_pinned
+            && plain_class(build.class()) != build.hardware
+        {
             let class = build.hardware.clone();
             self.amend(id.clone(), Amendment::Hardware { class, anew: true }, now_ms)?;
         }
@@ -110,7 +112,7 @@ mod tests {
                 core.demand(1, pools.iter().enumerate().map(pool).collect(), now_ms);
                 core.advance(now_ms);
             }
-            core.state.builds()[&id].build.class().into()
+            core.state.search(&id).unwrap().class().into()
         })
     }
 
@@ -143,6 +145,6 @@ mod tests {
         core.amend(id.clone(), Amendment::Hardware { class, anew: false }, 0)
             .unwrap();
         core.submit(pinned.into(), 0, 0, 0).unwrap();
-        assert_eq!(core.state.builds()[&id].build.class(), "cpu");
+        assert_eq!(core.state.search(&id).unwrap().class(), "cpu");
     }
 }

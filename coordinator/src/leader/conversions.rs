@@ -1,4 +1,5 @@
-//! Conversions that fail. A client has named their places, so a failure says nothing about the worker or the build.
+//! Failures of the conversions that clients before version 0.5.0 add to a search. A client has named their places,
+//! so a failure says nothing about the worker or the build.
 //!
 //! A worker that cannot reach a place gets no more tasks of that conversion, and stays free for all others. The conversion is
 //! withdrawn once no worker is left for it, or at once if it would fail everywhere.
@@ -86,7 +87,7 @@ impl Core {
         if matches!(state.phase, BuildPhase::Ended { .. }) {
             return None;
         }
-        let mut conversions = state.build.conversions();
+        let mut conversions = state.build.search()?.conversions();
         conversions.find_map(|(position, first)| first.is_beside(&failing.task).then_some(position))
     }
 
@@ -100,12 +101,12 @@ impl Core {
         else {
             return false;
         };
-        let base = &self.state.builds()[&failing.build].build.base;
+        let build = &self.state.builds()[&failing.build].build;
         let version = self.version(&failing.build, open);
         let has_worker = self.workers.known.values().any(|known| {
             let facts = &known.facts;
             !failing.unable.contains(&facts.id)
-                && facts.base.as_ref().is_none_or(|only| **only == **base)
+                && build.admits(facts.base.as_deref())
                 && facts.versions.takes(&open.task, version)
         });
         failing.fails_everywhere || !has_worker && self.knows_all_workers(now_ms)

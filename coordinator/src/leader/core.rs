@@ -6,11 +6,12 @@ use super::classes::Stranded;
 use super::exclusions::Exclusions;
 use super::held::Held;
 use super::logbook::Logbook;
+use super::outages::Outages;
 use super::request::{Directive, LeaderError, Reply, Request};
 use super::workers::Workers;
 use crate::ledger::{BuildPhase, Command, Effect, Logged, State};
 use crate::replica::log::ENTRY_BYTES_MAX;
-use crate::view::{self, BuildView};
+use crate::view::{self, BuildView, JobTally};
 use imgcalc_cluster::scale::Pools;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Outlook, Results};
@@ -61,6 +62,9 @@ pub(crate) struct Core {
     /// Ready tasks that no budget can pay for at present.
     pub(super) deferred: BTreeSet<TaskId>,
     pub(super) exclusions: Exclusions,
+    /// The progress of jobs. One that is missing is derived when it is needed.
+    pub(super) tallies: BTreeMap<BuildId, JobTally>,
+    pub(super) outages: Outages,
     /// For each build, the first report that its model did not run on a worker's GPU.
     pub(super) cpu_fallbacks: BTreeMap<BuildId, String>,
     /// Time of the last check of leases.
@@ -107,6 +111,8 @@ impl Core {
             outlooks: BTreeMap::new(),
             deferred: BTreeSet::new(),
             exclusions,
+            tallies: BTreeMap::new(),
+            outages: Outages::default(),
             cpu_fallbacks: BTreeMap::new(),
             looked_at_ms: u64::MAX,
             released_at_ms: 0,
@@ -159,6 +165,15 @@ impl Core {
                 reply,
             } => {
                 let outcome = self.submit(build, priority, tokens_after, now_ms);
+                self.reply(reply, outcome);
+            }
+            Request::SubmitJob {
+                job,
+                priority,
+                tokens_after,
+                reply,
+            } => {
+                let outcome = self.submit_job(job, priority, tokens_after, now_ms);
                 self.reply(reply, outcome);
             }
             Request::Direct {
@@ -258,7 +273,19 @@ impl Core {
                     spending,
                     ..view
                 });
-                self.reply(reply, view.ok_or_else(|| no_build(&build)));
+                let outcome = view.ok_or_else(|| match self.state.job(&build) {
+                    Some(job) => LeaderError::Refused(job.not_a_search()),
+                    None => no_build(&build),
+                });
+                self.reply(reply, outcome);
+            }
+            Request::JobView {
+                build,
+                with_results,
+                reply,
+            } => {
+                let outcome = self.job_view(&build, with_results, now_ms);
+                self.reply(reply, outcome);
             }
             Request::Logs { build, reply } => {
                 let outcome = match self.state.builds().get(&build) {
@@ -341,6 +368,7 @@ impl Core {
             self.workers.expire_questions(now_ms);
             self.raise_versions(now_ms);
             self.withdraw_conversions(now_ms);
+            self.end_jobs_early(now_ms);
             self.move_stranded(now_ms);
             self.take_readings(now_ms);
         }
@@ -402,7 +430,11 @@ impl Core {
                 let free = |task: &TaskId| self.state.is_free(task);
                 self.agendas.retain(|id, agenda| {
                     // A baseline that was cut off returns to the plan with its result.
-                    let may_return = !agenda.wants(task) && self.state.builds()[id].build.cutoff().is_some();
+                    let may_return = !agenda.wants(task)
+                        && self
+                            .state
+                            .search(id)
+                            .is_some_and(|build| build.cutoff().is_some());
                     !may_return && !agenda.commit(task, &self.state, free)
                 });
             }
@@ -415,10 +447,14 @@ impl Core {
             | Effect::Finished { build } => {
                 self.agendas.remove(build);
                 self.set_aside.remove(build);
+                self.tallies.remove(build);
+                self.outages.forget(build);
             }
             Effect::Removed { builds, .. } => {
                 self.agendas.retain(|id, _| !builds.contains(id));
                 self.cpu_fallbacks.retain(|id, _| !builds.contains(id));
+                self.tallies.retain(|id, _| !builds.contains(id));
+                builds.iter().for_each(|id| self.outages.forget(id));
             }
             Effect::Retried { .. } | Effect::Changed => self.agendas.clear(),
             Effect::Metered | Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}

@@ -8,6 +8,7 @@ use super::request::WorkerId;
 use super::troubles::{Tried, Troubles};
 use crate::ledger::{Attempt, State, TaskRecord};
 use crate::view::{Scope, Trouble};
+use imgcalc_planning::job::TaskRole;
 use imgcalc_shared::task::{FailureClass, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -69,6 +70,10 @@ impl Exclusions {
         let (Some(failure), Some(at_ms)) = (&attempt.failure, attempt.failed_at_ms) else {
             return;
         };
+        // The failures of a job concern only that job: see `outages`.
+        if TaskRole::of(&state.tasks()[&task].task).is_some() {
+            return;
+        }
         if self
             .conversions
             .note(&state.tasks()[&task].task, attempt, failure)
@@ -89,7 +94,7 @@ impl Exclusions {
             },
             task,
             has_model: matches!(state.tasks()[&task].task, Task::Model(_)),
-            base: &build_state.build.base,
+            base: build_state.build.base(),
         };
         self.troubles
             .failed(tried, failure, self.second_opinion_ms, at_ms);
@@ -104,7 +109,7 @@ impl Exclusions {
             worker: &held.worker,
             task: held.task,
             has_model: matches!(state.tasks()[&held.task].task, Task::Model(_)),
-            base: &build_state.build.base,
+            base: build_state.build.base(),
         };
         let reads = state.tasks()[&held.task].task.dataset().is_some();
         self.troubles.completed(tried, reads);

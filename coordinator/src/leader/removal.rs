@@ -2,7 +2,7 @@
 
 use super::core::{Core, no_build};
 use super::request::LeaderError;
-use crate::ledger::{BuildPhase, BuildState, Command, Effect};
+use crate::ledger::{BuildPhase, Command, Effect};
 use crate::view::Removal;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Plan, Planned, Readiness, Stage, plan};
@@ -21,12 +21,15 @@ impl Core {
         let Some(state) = self.state.builds().get(build) else {
             return Err(no_build(build));
         };
-        let plan = plan(&state.build, &self.state);
+        let Some(search) = state.build.search() else {
+            return self.retry_job(build, task, now_ms);
+        };
+        let plan = plan(search, &self.state);
         let is_given_up = |planned: &&Planned| planned.status == Readiness::Quarantined;
         let given_up: Vec<&Planned> = plan.tasks.iter().filter(is_given_up).collect();
         let is_meant = |planned: &&&Planned| match task {
             Some(start) => planned.id.to_string().starts_with(start),
-            None => !disturbs(planned, &state.build, &plan),
+            None => !disturbs(planned, search, &plan),
         };
         let tasks: Vec<TaskId> = given_up.iter().filter(is_meant).map(|task| task.id).collect();
         let has_ended = matches!(state.phase, BuildPhase::Ended { .. });
@@ -101,7 +104,7 @@ impl Core {
     }
 
     /// Drops what is known about a task that is no longer in the ledger.
-    fn forget(&mut self, task: &TaskId) {
+    pub(super) fn forget(&mut self, task: &TaskId) {
         let held: Vec<u64> = self.workers.held.of_task(task).collect();
         for token in held {
             self.take_held(token);
@@ -111,18 +114,18 @@ impl Core {
     }
 
     /// Whether a task uses the dataset of a build, or no dataset at all.
-    fn matches_dataset(&self, task: TaskId, build: &BuildState) -> bool {
+    fn matches_dataset(&self, task: TaskId, build: &Build) -> bool {
         let record = self.state.tasks().get(&task);
         let dataset = record.and_then(|record| record.task.dataset());
-        dataset.is_none_or(|dataset| dataset == build.build.dataset)
+        dataset.is_none_or(|dataset| dataset == build.dataset)
     }
 
     /// Ended builds whose plans contain one of these tasks. The tasks may have been leased for another build.
     fn ended_without(&self, tasks: &[TaskId]) -> Vec<BuildId> {
-        let over = self.state.builds().iter().filter(|(_, state)| {
-            matches!(state.phase, BuildPhase::Ended { .. })
-                && tasks.iter().any(|task| self.matches_dataset(*task, state))
-                && plan(&state.build, &self.state)
+        let over = self.state.searches().filter(|(id, build)| {
+            matches!(self.state.builds()[*id].phase, BuildPhase::Ended { .. })
+                && tasks.iter().any(|task| self.matches_dataset(*task, build))
+                && plan(build, &self.state)
                     .tasks
                     .iter()
                     .any(|planned| tasks.contains(&planned.id))
@@ -151,6 +154,8 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Sizes(_)
         | Task::Model(_)
         | Task::Convert(_)
+        | Task::Prediction(_)
+        | Task::Conversion(_)
         | Task::Score(_)
         | Task::Table(_)
         | Task::ProfileAlternating(_) => quarantined.stage == Stage::Profile,

@@ -2,9 +2,10 @@
 
 use super::Maintenance;
 use crate::ledger::{Record, State, Wanted};
-use crate::view::{BuildView, Demand, Metrics, Overview, PoolView, Removal};
+use crate::view::{BuildView, Demand, JobView, Metrics, Overview, PoolView, Removal};
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::job::Job;
 use imgcalc_shared::attempt::{Progress, Reads, Verdict, Warnings};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId, Versions};
@@ -129,6 +130,12 @@ pub(crate) enum Request {
         tokens_after: u64,
         reply: Reply<(BuildId, bool)>,
     },
+    SubmitJob {
+        job: Box<Job>,
+        priority: Option<i32>,
+        tokens_after: u64,
+        reply: Reply<(BuildId, bool)>,
+    },
     Direct {
         build: BuildId,
         wanted: Option<Wanted>,
@@ -187,6 +194,11 @@ pub(crate) enum Request {
     View {
         build: BuildId,
         reply: Reply<BuildView>,
+    },
+    JobView {
+        build: BuildId,
+        with_results: bool,
+        reply: Reply<JobView>,
     },
     Logs {
         build: BuildId,
@@ -260,7 +272,7 @@ impl Request {
             let _ = reply.send(Err(error));
         }
         match self {
-            Request::Submit { reply, .. } => say(reply, error),
+            Request::Submit { reply, .. } | Request::SubmitJob { reply, .. } => say(reply, error),
             Request::Direct { reply, .. } | Request::Fail { reply, .. } => say(reply, error),
             Request::Gone { reply, .. } | Request::Leave { reply, .. } => say(reply, error),
             Request::Register { reply, .. } | Request::Maintain { reply, .. } => say(reply, error),
@@ -273,6 +285,7 @@ impl Request {
             Request::Metrics { reply } => say(reply, error),
             Request::Scale { reply, .. } => say(reply, error),
             Request::View { reply, .. } => say(reply, error),
+            Request::JobView { reply, .. } => say(reply, error),
             Request::Logs { reply, .. } => say(reply, error),
             Request::Base { reply, .. } => say(reply, error),
             Request::Lease { reply, .. } => say(reply, error),

@@ -28,6 +28,11 @@ impl Core {
     pub(super) fn demand(&mut self, scaler: u64, pools: Vec<PoolView>, now_ms: u64) -> Demand {
         let mut workers = self.worker_views();
         workers.retain(|worker| pools.iter().any(|pool| pool.owns(&worker.name)));
+        // An idle worker that cannot do a job must not keep other pools from starting workers for it.
+        for worker in &mut workers {
+            let troubles = self.job_troubles(&worker.name);
+            worker.troubles.extend(troubles);
+        }
         Demand {
             waiting: self.waiting(now_ms),
             workers,
@@ -71,20 +76,24 @@ impl Core {
     /// The tasks that could start now if there were workers. Those that are waiting for other tasks do not count.
     pub(super) fn waiting(&self, now_ms: u64) -> Vec<Waiting> {
         // For each class and base, the expected duration of every task.
-        let mut tasks: BTreeMap<(Option<&str>, &str), Vec<Option<Duration>>> = BTreeMap::new();
+        let mut tasks: BTreeMap<_, Vec<Option<Duration>>> = BTreeMap::new();
         let mut seen = BTreeSet::new();
         for (id, agenda) in self.running_agendas() {
-            let base = self.state.builds()[id].build.base.as_str();
+            let base = self.state.builds()[id].build.base();
+            let suits_any_base = self.state.job(id).is_some();
             for planned in agenda.ready().into_iter().flatten() {
                 if self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
-                    let of_class = tasks.entry((planned.class(), base)).or_default();
+                    let of_class = tasks.entry((planned.class(), base, suits_any_base)).or_default();
                     of_class.push(agenda.pace().expected(planned));
                 }
             }
             let trials = self.further_trials(id);
             if trials > 0 {
                 let expected = std::iter::repeat_n(agenda.pace().expected_trial(), trials);
-                tasks.entry((None, base)).or_default().extend(expected);
+                tasks
+                    .entry((None, base, suits_any_base))
+                    .or_default()
+                    .extend(expected);
             }
         }
         let pools = self.pools.views(now_ms);
@@ -93,23 +102,35 @@ impl Core {
             .map(PoolView::ready_after)
             .min()
             .unwrap_or(READY_AFTER);
-        let waiting = tasks.into_iter().map(|((hardware, base), tasks)| Waiting {
-            hardware: hardware.map(String::from),
-            base: base.into(),
-            tasks: tasks.len(),
-            workers: workers_for(&tasks, &self.free_in(hardware, base, now_ms), ready_in),
-        });
+        let waiting = tasks
+            .into_iter()
+            .map(|((hardware, base, suits_any_base), tasks)| Waiting {
+                hardware: hardware.map(String::from),
+                base: base.into(),
+                suits_any_base,
+                tasks: tasks.len(),
+                workers: workers_for(
+                    &tasks,
+                    &self.free_in(hardware, (!suits_any_base).then_some(base), now_ms),
+                    ready_in,
+                ),
+            });
         waiting.collect()
     }
 
     /// When the busy workers that can run tasks for this hardware class and base will be free.
-    fn free_in(&self, hardware: Option<&str>, base: &str, now_ms: u64) -> Vec<Option<Duration>> {
+    fn free_in(&self, hardware: Option<&str>, base: Option<&str>, now_ms: u64) -> Vec<Option<Duration>> {
         let suits = |held: &&Held| {
             let known = self.workers.known.get(&held.worker.name);
             !self.workers.is_draining(&held.worker.name)
                 && known.is_some_and(|known| {
                     hardware.is_none_or(|wanted| class_serves(&known.facts.hardware, wanted))
-                        && known.facts.base.as_ref().is_none_or(|only| **only == *base)
+                        && known
+                            .facts
+                            .base
+                            .as_deref()
+                            .zip(base)
+                            .is_none_or(|(only, base)| only == base)
                 })
         };
         let held = self.workers.held.iter().map(|(_, held)| held).filter(suits);
@@ -144,7 +165,7 @@ impl Core {
         }
         let running: Vec<BuildId> = self.running_agendas().map(|(id, _)| id.clone()).collect();
         let mut wanted: usize = 0;
-        let mut bases: BTreeSet<String> = BTreeSet::new();
+        let mut builds = Vec::new();
         for id in &running {
             // Heartbeats must not wait for the plans of all builds, so the search continues in the next turn.
             let Some(more) = self.wanted_soon(id, horizon.unwrap_or(READY_AFTER), now_ms) else {
@@ -152,15 +173,15 @@ impl Core {
             };
             if more > 0 {
                 wanted += more;
-                bases.insert(self.state.builds()[id].build.base.clone());
+                builds.push(id);
             }
         }
         self.released_at_ms = now_ms;
         let others = others
             .iter()
-            .filter(|name| self.can_help(name, &bases, now_ms))
+            .filter(|name| self.can_help(name, &builds, now_ms))
             .count();
-        idle.sort_by_cached_key(|name| !self.can_help(name, &bases, now_ms));
+        idle.sort_by_cached_key(|name| !self.can_help(name, &builds, now_ms));
         let mut spare: BTreeSet<String> = idle.into_iter().skip(wanted.saturating_sub(others)).collect();
         // An allocation is paid for until its last worker has left, so its workers leave together or not at all.
         let staying = self.workers.known.keys().filter(|name| !spare.contains(*name));
@@ -177,6 +198,13 @@ impl Core {
     /// derived to find out; the next call then has the answer.
     fn wanted_soon(&mut self, id: &BuildId, ready_in: Duration, now_ms: u64) -> Option<usize> {
         let agenda = &self.agendas[id];
+        let Some(build) = self.state.search(id) else {
+            return Some(
+                agenda
+                    .left(Stage::Job)
+                    .saturating_sub(self.workers.held.count_of(id)),
+            );
+        };
         if agenda.tasks().len() > FORESIGHT_TASKS_MAX {
             return Some(self.workers.known.len());
         }
@@ -194,23 +222,24 @@ impl Core {
             // Each busy worker is either running one of these tasks or will take one.
             return Some(ready.saturating_sub(running.len()));
         }
-        let build = &self.state.builds()[id].build;
         let ready = ready_after(build, &self.state, agenda.tasks(), &ending);
         self.agendas.get_mut(id)?.foreseen = Some((now_ms, ready));
         None
     }
 
-    /// Whether a worker can reach one of these bases and is currently allowed to take that base's tasks.
-    fn can_help(&self, worker: &str, bases: &BTreeSet<String>, now_ms: u64) -> bool {
+    /// Whether a worker is currently allowed to take the tasks of one of these builds.
+    fn can_help(&self, worker: &str, builds: &[&BuildId], now_ms: u64) -> bool {
         let Some(KnownWorker { facts, .. }) = self.workers.known.get(worker) else {
             return false;
         };
         let troubles = self.exclusions.of(worker, &facts.machine);
-        bases.iter().any(|base| {
-            facts.base.as_ref().is_none_or(|only| **only == **base)
+        builds.iter().any(|id| {
+            let build = &self.state.builds()[*id].build;
+            build.admits(facts.base.as_deref())
+                && !self.outages.keeps_from(id, &facts.id, now_ms)
                 && !troubles
                     .iter()
-                    .any(|trouble| trouble.keeps_from_base(base, now_ms))
+                    .any(|trouble| trouble.keeps_from_base(build.base(), now_ms))
         })
     }
 
@@ -219,7 +248,7 @@ impl Core {
         let Some(slots) = self.full_search(id) else {
             return 0;
         };
-        let search = self.state.builds()[id].build.hyper_search();
+        let search = self.state.search(id).and_then(|build| build.hyper_search());
         let trials = match search.and_then(|search| search.search.budget.trainings) {
             Some(_) => self.agendas[id].trials_unknown(),
             // A budget in epochs or hours does not determine the number of trials, so workers are added one by one.
@@ -230,7 +259,7 @@ impl Core {
 
     /// Number of slots in a search, if all of them are in use and it may get more.
     pub(super) fn full_search(&self, id: &BuildId) -> Option<usize> {
-        let build = &self.state.builds()[id].build;
+        let build = self.state.search(id)?;
         let widens = build.search_hyper.as_ref().is_some_and(|search| search.widens);
         let slots = build.search_slots().filter(|_| widens)?.now();
         // A search with fewer unfinished tasks than slots is waiting for something else.

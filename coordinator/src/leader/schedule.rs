@@ -59,22 +59,14 @@ impl Core {
         unplanned.truncate(PLANS_PER_TURN);
         let count = unplanned.len();
         for id in unplanned {
-            let made = plan(&self.state.builds()[&id].build, &self.state);
+            let Some(build) = self.state.search(&id) else {
+                self.replan_job(&id, now_ms);
+                continue;
+            };
+            let made = plan(build, &self.state);
             if made.complete && self.is_running(&id) {
                 let ending = made.refused.clone().map_or(Ending::Done, Ending::Refused);
-                let words = match &ending {
-                    Ending::Done => "done".to_string(),
-                    Ending::Refused(reason) => format!("refused: {reason}"),
-                };
-                self.take_last_reading(&id, now_ms);
-                self.propose(Command::Finish {
-                    build: id.clone(),
-                    ending,
-                    tasks: made.tasks.len(),
-                    at_ms: now_ms,
-                });
-                self.logbook.write(&id, "coordinator", &words);
-                self.logbook.end(&id);
+                self.finish(&id, ending, made.tasks.len(), now_ms);
             } else {
                 let agenda = Agenda::of(made, &self.state, |task| self.state.is_free(task));
                 self.agendas.insert(id, agenda);
@@ -85,12 +77,32 @@ impl Core {
         count
     }
 
+    /// Ends a running build that has this many tasks.
+    pub(super) fn finish(&mut self, id: &BuildId, ending: Ending, tasks: usize, now_ms: u64) {
+        self.take_last_reading(id, now_ms);
+        self.propose(Command::Finish {
+            build: id.clone(),
+            ending,
+            tasks,
+            at_ms: now_ms,
+        });
+        let phase = &self.state.builds()[id].phase;
+        let words = phase
+            .reason()
+            .map_or(phase.to_string(), |reason| format!("{phase}: {reason}"));
+        self.logbook.write(id, "coordinator", &words);
+        self.logbook.end(id);
+    }
+
     /// Checks that updated agendas equal freshly derived plans.
     #[cfg(debug_assertions)]
     fn check_agendas(&self) {
         let few = self.state.tasks().len() < 64 && !self.is_idle();
         for (id, agenda) in self.agendas.iter().filter(|_| few) {
-            let made = plan(&self.state.builds()[id].build, &self.state);
+            let Some(build) = self.state.search(id) else {
+                continue;
+            };
+            let made = plan(build, &self.state);
             let planned = made.tasks.iter().map(|planned| (planned.id, planned.status));
             assert!(
                 agenda.statuses().eq(planned),
@@ -134,7 +146,10 @@ impl Core {
         let mut seen = BTreeSet::new();
         let releases = self.releases(workers);
         let mut of_build = |build: &BuildId| {
-            let base = &self.state.builds()[build].build.base;
+            if self.state.job(build).is_some() {
+                return self.ready_of_job(build, workers, now_ms);
+            }
+            let base = self.state.builds()[build].build.base();
             let mut tasks = Vec::new();
             for queue in self.agendas[build].ready() {
                 let mut left = workers.len();
@@ -215,7 +230,16 @@ impl Core {
                 held: self.workers.held.count_of(build),
                 served: self.workers.served(build),
             });
-            let base: Arc<str> = state.build.base.as_str().into();
+            let base: Arc<str> = state.build.base().into();
+            let is_kept_away = |at: &usize| {
+                self.outages
+                    .keeps_from(build, &self.workers.known[names[*at]].facts.id, now_ms)
+            };
+            let kept_away: Vec<usize> = if self.outages.concern(build) {
+                (0..names.len()).filter(is_kept_away).collect()
+            } else {
+                Vec::new()
+            };
             for planned in of_build {
                 let task = problem.tasks.len();
                 for machine in self.exclusions.failed_on(&planned.id) {
@@ -232,7 +256,9 @@ impl Core {
                 let kept = troubled
                     .iter()
                     .filter(|at| troubles.keep_from(names[**at], &planned.id, &base, has_model, now_ms));
-                problem.excluded.extend(unable.chain(kept).map(|at| (task, *at)));
+                problem
+                    .excluded
+                    .extend(unable.chain(kept).chain(&kept_away).map(|at| (task, *at)));
                 let failed = self.exclusions.conversions.unable(&planned.task);
                 if !failed.is_empty() {
                     let has_failed = |at: &usize| failed.contains(&self.workers.known[names[*at]].facts.id);
@@ -334,7 +360,7 @@ impl Core {
         let Effect::Leased { task: id, token } = self.propose(command) else {
             return;
         };
-        let base = self.state.builds()[&build].build.base.clone();
+        let base = self.state.builds()[&build].build.base().into();
         let lease = Lease {
             id,
             weights: self.first_weights(&task),

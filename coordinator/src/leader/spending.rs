@@ -26,7 +26,7 @@ impl Core {
         now_ms.min(held.alive_at_ms + 2 * self.terms.heartbeat.as_millis() as u64)
     }
 
-    fn attempts_of(&self, id: &BuildId) -> impl Iterator<Item = &Held> {
+    pub(super) fn attempts_of(&self, id: &BuildId) -> impl Iterator<Item = &Held> {
         self.workers
             .held
             .iter()
@@ -86,11 +86,7 @@ impl Core {
     }
 
     fn interval_ms(&self, id: &BuildId) -> u64 {
-        let grant = self
-            .state
-            .builds()
-            .get(id)
-            .and_then(|state| state.build.grants().pop());
+        let grant = self.state.builds().get(id).and_then(|state| state.build.grant());
         let workers = self.workers.held.count_of(id).max(1) as f64;
         let interval_ms = grant.map_or(u64::MAX, |grant| {
             (1e3 * grant.seconds / READINGS / workers) as u64

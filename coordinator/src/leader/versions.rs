@@ -41,7 +41,7 @@ impl Core {
 
     /// The version of a task that a worker must run to take it.
     pub(super) fn version(&self, build: &BuildId, planned: &Planned) -> u32 {
-        let versions = &self.state.builds()[build].build.versions;
+        let versions = self.state.builds()[build].build.versions();
         self.state.version_of(&planned.task, versions)
     }
 
@@ -49,11 +49,18 @@ impl Core {
     pub(super) fn left_out(&self, worker: &WorkerFacts) -> Vec<String> {
         let (newest, mut reasons) = (BuildVersions::new(self.versions.clone()), Vec::new());
         for (id, agenda) in self.running_agendas() {
-            if worker.versions == self.versions && self.state.builds()[id].build.versions == newest {
+            if worker.versions == self.versions && *self.state.builds()[id].build.versions() == newest {
                 continue;
             }
             let open = agenda.tasks().iter().filter(|planned| !planned.has_ended());
+            // The tasks of a job are all of one kind.
+            let compared = if self.state.job(id).is_some() {
+                1
+            } else {
+                usize::MAX
+            };
             let needed: BTreeSet<(&str, u32)> = open
+                .take(compared)
                 .map(|planned| (&planned.task, self.version(id, planned)))
                 .filter(|(task, version)| !worker.versions.takes(task, *version))
                 .map(|(task, version)| (task.kind_name(), version))
@@ -98,7 +105,7 @@ impl Core {
     fn due_raise(&self, id: &BuildId) -> Option<Raise> {
         let (build, agenda) = (&self.state.builds()[id].build, &self.agendas[id]);
         self.versions.0.iter().find_map(|(kind, &to)| {
-            let from = Some(build.versions.now.of(kind)).filter(|from| *from < to)?;
+            let from = Some(build.versions().now.of(kind)).filter(|from| *from < to)?;
             // A task that replaces lost weights keeps its version.
             let is_concerned = |planned: &&Planned| {
                 planned.task.kind_name() == kind && !planned.has_ended() && !self.state.is_lost(&planned.id)
@@ -109,7 +116,7 @@ impl Core {
                     let facts = &known.facts;
                     facts.versions.runs(kind, version)
                         && !self.workers.is_draining(name)
-                        && facts.base.as_ref().is_none_or(|only| **only == *build.base)
+                        && build.admits(facts.base.as_deref())
                         && next
                             .class()
                             .is_none_or(|wanted| class_serves(&facts.hardware, wanted))

@@ -2,6 +2,7 @@
 
 use super::{FIRST_FORMAT, Reading, State};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::job::Job;
 use imgcalc_planning::versions::Raise;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId};
@@ -17,6 +18,15 @@ pub enum Command {
         /// Builds with higher priority get workers first.
         priority: i32,
         /// A random number. Fencing tokens start after the one that came with the ledger's first build.
+        tokens_after: u64,
+        at_ms: u64,
+    },
+    /// Submits a prediction or a conversion. It joins the present run of its build, or replaces that run and its tasks.
+    SubmitJob {
+        job: Box<Job>,
+        /// `None` is 0 for a new run, and keeps the priority of a joined one.
+        priority: Option<i32>,
+        /// As in [`Command::Submit`].
         tokens_after: u64,
         at_ms: u64,
     },
@@ -122,7 +132,7 @@ impl Command {
             | Command::Lease { .. }
             | Command::Complete { .. }
             | Command::Fail { .. } => FIRST_FORMAT,
-            Command::Meter { .. } => Release::V0_5.ledger_format(),
+            Command::SubmitJob { .. } | Command::Meter { .. } => Release::V0_5.ledger_format(),
             Command::Upgrade { .. }
             | Command::Raise { .. }
             | Command::Redo { .. }
@@ -152,6 +162,10 @@ pub enum Ending {
     Done,
     /// The build is impossible; the reason names the field of the spec.
     Refused(String),
+    /// A prediction or a conversion has no result, for this reason.
+    Failed(String),
+    /// A prediction or a conversion has spent its budget. A larger one continues it.
+    Stopped(String),
 }
 
 /// A result that was recorded elsewhere, with its task.

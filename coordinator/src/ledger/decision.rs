@@ -6,6 +6,7 @@
 use super::{Command, Record, State, TaskRecord};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::confirm::Confirm;
+use imgcalc_planning::job::TaskRole;
 use imgcalc_planning::plan::Results;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, TaskId, Versions};
@@ -40,6 +41,11 @@ pub enum Decision {
         build: BuildId,
         confirm: Option<Box<Confirm>>,
     },
+    /// `joins` says whether the present run continues.
+    SubmitJob {
+        build: BuildId,
+        joins: bool,
+    },
     /// `known` says whether the build already covers the amendment.
     Amend {
         known: bool,
@@ -73,13 +79,25 @@ fn budget(class: FailureClass) -> Option<usize> {
     }
 }
 
+/// The same for the task of a job. The leader decides when a job gives up on places that no worker reaches.
+fn job_budget(role: TaskRole, class: FailureClass) -> Option<usize> {
+    match (role, class) {
+        (_, FailureClass::BadData | FailureClass::Application | FailureClass::Numeric) => Some(1),
+        (TaskRole::Answering, FailureClass::WorkerLost | FailureClass::OutOfMemory) => Some(300),
+        (TaskRole::Optional, FailureClass::WorkerLost) => Some(6),
+        (TaskRole::Optional, FailureClass::Storage | FailureClass::Machine) => Some(3),
+        _ => budget(class),
+    }
+}
+
 /// Whether a failure of the running attempt uses up the budget of its class. Data counts as damaged once two workers
 /// report it; a single worker may just have a bad copy.
 fn spends_budget(record: &TaskRecord, class: FailureClass) -> bool {
     let mut workers = record.workers_failed(class);
     workers.extend(record.attempts.last().map(|attempt| attempt.worker.as_str()));
     let confirmed = class == FailureClass::BadData && workers.iter().any(|worker| *worker != workers[0]);
-    confirmed || budget(class).is_some_and(|budget| workers.len() >= budget)
+    let budget = TaskRole::of(&record.task).map_or(budget(class), |role| job_budget(role, class));
+    confirmed || budget.is_some_and(|budget| workers.len() >= budget)
 }
 
 impl State {
@@ -104,7 +122,7 @@ impl State {
             return None;
         };
         let id = fresh.id();
-        let stored = &self.builds().get(&id)?.build;
+        let stored = self.search(&id)?;
         (self.format() >= Release::V0_4.ledger_format()).then(|| Decision::Resubmit {
             build: id,
             confirm: stored.confirmation_again(fresh).map(Box::new),
@@ -114,6 +132,10 @@ impl State {
     fn derive(&self, command: &Command, versions: &Versions) -> Decision {
         match command {
             Command::Submit { build, .. } => Decision::Submit { build: build.id() },
+            Command::SubmitJob { job, .. } => Decision::SubmitJob {
+                build: job.id(),
+                joins: self.joins(job),
+            },
             Command::Amend { build, amendment, .. } => {
                 let state = self.builds().get(build);
                 let known = state.is_some_and(|state| state.build.covers(amendment));
@@ -126,7 +148,7 @@ impl State {
             }
             Command::Lease { task, build, .. } => Decision::Lease {
                 task: match self.builds().get(build) {
-                    Some(state) => self.id_of(task, &state.build.versions),
+                    Some(state) => self.id_of(task, state.build.versions()),
                     None => task.id_at(versions.of(task.kind_name())),
                 },
                 token: self.tokens().end() + 1,
@@ -161,6 +183,8 @@ impl State {
                     .into(),
             ),
             Command::Amend { build, amendment, .. } => self.builds().get(build)?.build.unfit(amendment),
+            Command::SubmitJob { job, .. } => self.conflict(job),
+            Command::Redo { build, .. } => Some(self.job(build)?.not_a_search()),
             Command::Adopt { records, .. } => records.iter().find_map(|Record { task, outcome }| {
                 if !task.is_profile() {
                     return Some(format!("{task} is not a profile; only recorded profiles are adopted"));
@@ -169,6 +193,10 @@ impl State {
             }),
             Command::Complete { task, outcome, .. } => {
                 let record = self.tasks().get(task).filter(|record| !record.is_done())?;
+                // The later steps of a job follow from the results so far, which therefore must not change.
+                if record.is_quarantined() && TaskRole::of(&record.task).is_some() {
+                    return Some(format!("{} was abandoned", record.task));
+                }
                 (!record.task.accepts(outcome)).then(|| format!("the result does not match {}", record.task))
             }
             _ => None,

@@ -3,6 +3,7 @@
 mod account;
 mod builds;
 mod check;
+mod jobs;
 mod maintenance;
 mod record;
 
@@ -10,6 +11,7 @@ pub use account::{Account, Reading};
 pub use record::{Attempt, TaskRecord, TaskState};
 
 use super::{Command, Decision, Effect, Ending, FIRST_FORMAT, Logged, Record};
+use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Ended, Results};
 use imgcalc_planning::search::MachineTime;
@@ -42,7 +44,7 @@ pub struct State {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BuildState {
-    pub build: Build,
+    pub build: AnyBuild,
     pub phase: BuildPhase,
     /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
@@ -72,6 +74,30 @@ pub enum BuildPhase {
         /// Milliseconds since 1970.
         at_ms: u64,
     },
+}
+
+impl BuildPhase {
+    /// Why the build has ended without a result.
+    pub fn reason(&self) -> Option<&str> {
+        let BuildPhase::Ended { ending, .. } = self else {
+            return None;
+        };
+        match ending {
+            Ending::Done => None,
+            Ending::Refused(reason) | Ending::Failed(reason) | Ending::Stopped(reason) => Some(reason),
+        }
+    }
+
+    /// Whether a job has spent its budget.
+    pub fn is_stopped(&self) -> bool {
+        matches!(
+            self,
+            BuildPhase::Ended {
+                ending: Ending::Stopped(_),
+                ..
+            }
+        )
+    }
 }
 
 impl Results for State {
@@ -121,6 +147,17 @@ impl State {
         &self.builds
     }
 
+    /// A build, if it is a search.
+    pub fn search(&self, id: &BuildId) -> Option<&Build> {
+        self.builds.get(id)?.build.search()
+    }
+
+    pub fn searches(&self) -> impl Iterator<Item = (&BuildId, &Build)> {
+        self.builds
+            .iter()
+            .filter_map(|(id, state)| Some((id, state.build.search()?)))
+    }
+
     /// Order of the last task that has ended.
     pub fn last_order(&self) -> u64 {
         self.ended
@@ -165,10 +202,20 @@ impl State {
                 },
                 Decision::Submit { build: id },
             ) => {
-                if self.token == 0 {
-                    (self.tokens_after, self.token) = (*tokens_after, *tokens_after);
-                }
+                self.start_tokens(*tokens_after);
                 self.submit(id, build, *priority, *at_ms)
+            }
+            (
+                Command::SubmitJob {
+                    job,
+                    priority,
+                    tokens_after,
+                    at_ms,
+                },
+                Decision::SubmitJob { build, joins },
+            ) => {
+                self.start_tokens(*tokens_after);
+                self.submit_job(build, job, joins, *priority, *at_ms)
             }
             (
                 Command::Submit {
@@ -270,6 +317,7 @@ impl State {
             (Command::Restore { part }, _) => self.restore(part),
             (
                 Command::Submit { .. }
+                | Command::SubmitJob { .. }
                 | Command::Amend { .. }
                 | Command::Adopt { .. }
                 | Command::Lease { .. }
@@ -278,6 +326,13 @@ impl State {
             ) => refused(format!("the decision {other:?} belongs to another command")),
         };
         vec![effect]
+    }
+
+    fn start_tokens(&mut self, tokens_after: u64) {
+        if self.token == 0 {
+            self.tokens_after = tokens_after;
+            self.token = tokens_after;
+        }
     }
 
     fn is_done(&self, task: &TaskId) -> bool {

@@ -309,7 +309,7 @@ fn an_amendment_reopens_a_finished_build_under_the_same_id_and_is_kept() {
     assert_eq!(state.apply(&amend(&build, 3, Some(4))), amended(false));
     state.check();
     assert_eq!(state.builds()[&id].phase, BuildPhase::Running);
-    assert_eq!(state.builds()[&id].build.id(), id, "the build keeps its id");
+    assert_eq!(state.search(&id).unwrap().id(), id, "the build keeps its id");
 
     // An amendment that asks for no more than before changes nothing: the build stays ended.
     state.apply(&finish(&build, Ending::Done));
@@ -323,19 +323,19 @@ fn an_amendment_reopens_a_finished_build_under_the_same_id_and_is_kept() {
     assert_eq!(state.apply(&amend(&build, 0, Some(9))), amended(false));
     state.check();
 
-    let kept = state.builds()[&id].build.amendments.clone();
+    let kept = state.search(&id).unwrap().amendments.clone();
     assert_eq!(kept.len(), 3);
     state.apply(&submit(&build));
     assert_eq!(
-        state.builds()[&id].build.amendments,
+        state.search(&id).unwrap().amendments,
         kept,
         "resubmitting keeps the amendments"
     );
-    let forged = state.builds()[&id].build.clone();
+    let forged = state.search(&id).unwrap().clone();
     let mut other = State::default();
     other.apply(&submit(&forged));
     assert!(
-        other.builds()[&id].build.amendments.is_empty(),
+        other.search(&id).unwrap().amendments.is_empty(),
         "a submission cannot carry amendments"
     );
 }
@@ -369,7 +369,7 @@ fn a_paused_build_can_be_amended_and_stays_paused_but_a_cancelled_or_refused_one
         state.apply(&amend(&build, 2, None))[0],
         Effect::Refused { .. }
     ));
-    assert_eq!(state.builds()[&id].build.amendments.len(), 1);
+    assert_eq!(state.search(&id).unwrap().amendments.len(), 1);
     state.check();
 }
 

@@ -27,6 +27,7 @@ pub fn callers_of(path: &str) -> &'static [Role] {
         Some(("Builds", "Submit" | "Direct" | "Amend" | "Retry" | "Remove" | "Needs")) => &[Role::Client],
         Some(("Builds", "Drain" | "Adopt" | "Overview" | "Scale" | "Get" | "Logs")) => &[Role::Client],
         Some(("Builds", "Redo" | "Relocate" | "Backup" | "Restore")) => &[Role::Client],
+        Some(("Builds", "SubmitJob" | "GetJob")) => &[Role::Client],
         Some(("Peers", "Deliver")) => &[Role::Peer],
         // A joining peer asks for the members of the group, and one that rejoins replaces its former self.
         Some(("Peers", "Members" | "Change")) => &[Role::Client, Role::Peer],

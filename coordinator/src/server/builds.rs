@@ -28,6 +28,13 @@ impl Builds for Service {
         Ok(Response::new(SubmitReply { build: id.0, known }))
     }
 
+    async fn submit_job(&self, request: Request<SubmitJobRequest>) -> Result<Response<SubmitReply>, Status> {
+        let SubmitJobRequest { job_json, priority } = request.into_inner();
+        let job = from_wire("job_json", &job_json)?;
+        let (id, known) = self.peer.submit_job(job, priority).await.map_err(status)?;
+        Ok(Response::new(SubmitReply { build: id.0, known }))
+    }
+
     async fn direct(&self, request: Request<DirectRequest>) -> Result<Response<DirectReply>, Status> {
         let DirectRequest {
             build,
@@ -160,6 +167,14 @@ impl Builds for Service {
             .map_err(status)?;
         Ok(Response::new(GetReply {
             view_json: to_wire(&view),
+        }))
+    }
+
+    async fn get_job(&self, request: Request<GetJobRequest>) -> Result<Response<GetReply>, Status> {
+        let GetJobRequest { build, with_results } = request.into_inner();
+        let view = self.peer.job_view(BuildId(build), with_results).await;
+        Ok(Response::new(GetReply {
+            view_json: to_wire(&view.map_err(status)?),
         }))
     }
 

@@ -77,7 +77,7 @@ impl Page {
         let of_phase = overview
             .builds
             .iter()
-            .map(|build| (vec![("state", build.phase.to_string())], 1.0));
+            .map(|build| (vec![("state", build.state())], 1.0));
         self.gauge("builds", "Builds by state", of_phase);
         let running = || {
             let builds = overview.builds.iter();
@@ -201,6 +201,7 @@ mod tests {
             ..PoolView::default()
         };
         let waiting = Waiting {
+            suits_any_base: false,
             hardware: None,
             base: "file:///a \"b\"".into(),
             tasks: 3,
@@ -211,6 +212,8 @@ mod tests {
             dataset: "d".into(),
             phase: BuildPhase::Running,
             faster: false,
+            job: None,
+            state: String::new(),
             submitted_at_ms: 0,
             priority: 0,
             done: 1,

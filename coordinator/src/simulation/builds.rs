@@ -90,7 +90,7 @@ pub(super) fn outcome(lease: &Lease) -> Outcome {
 /// Checks that the ledger has exactly the results of an undisturbed run of the build.
 pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected): &Undisturbed) {
     // It arrived before the leader had heard from every peer.
-    if state.builds()[&build.id()].build.width != build.width {
+    if state.search(&build.id()).unwrap().width != build.width {
         let stored = Build {
             width: None,
             ..build.clone()
@@ -107,7 +107,8 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
     let mut results: BTreeMap<TaskId, Outcome> = state.tasks().iter().filter_map(unmarked).collect();
     // A budget that is raised in time replaces the comparison of what the smaller search would have found.
     let ended = &state.builds()[&build.id()];
-    if ended.build.search_budget() != build.search_budget() {
+    let stored = state.search(&build.id()).unwrap();
+    if stored.search_budget() != build.search_budget() {
         for planned in expected_plan
             .tasks
             .iter()
@@ -133,8 +134,8 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
         "the plan differs from that of an undisturbed run"
     );
     // Refinements do not change any of this, and their own results are also those of an undisturbed run.
-    if !ended.build.amendments.is_empty() && matches!(ended.phase, BuildPhase::Ended { .. }) {
-        let (expected_plan, expected) = undisturbed(&ended.build);
+    if !stored.amendments.is_empty() && matches!(ended.phase, BuildPhase::Ended { .. }) {
+        let (expected_plan, expected) = undisturbed(stored);
         for (task, outcome) in &expected {
             assert_eq!(
                 results.get(task),
@@ -142,7 +143,7 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
                 "the result of the refinement {task} differs from that of an undisturbed run"
             );
         }
-        let derived = plan(&ended.build, &ended_tasks);
+        let derived = plan(stored, &ended_tasks);
         assert!(
             derived == expected_plan,
             "the plan with refinements differs from that of an undisturbed run"

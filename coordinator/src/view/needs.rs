@@ -3,6 +3,7 @@
 use crate::ledger::{BuildPhase, Command, State, TaskRecord};
 use imgcalc_data::space::{BuildNeeds, Needs, Training};
 use imgcalc_planning::build::{Build, BuildId};
+use imgcalc_planning::job::TaskRole;
 use imgcalc_planning::plan::plan;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
@@ -31,7 +32,7 @@ impl Removal {
         if let Some(why) = builds.iter().find_map(|id| state.unremovable(id)) {
             return Err(why);
         }
-        let all = state.builds().iter().map(|(id, state)| (id, &state.build));
+        let all = state.searches();
         let (gone, rest): (Vec<_>, Vec<_>) = all.partition(|(id, _)| builds.contains(id));
         let datasets: BTreeSet<Digest> = gone.iter().map(|(_, build)| build.dataset).collect();
         let planned = |build: &Build| plan(build, state).tasks.into_iter().map(|planned| planned.id);
@@ -44,10 +45,17 @@ impl Removal {
             .chain(starts)
             .collect();
         let is_used = |id: &TaskId, record: &TaskRecord| {
+            if TaskRole::of(&record.task).is_some() {
+                return !record
+                    .attempts
+                    .iter()
+                    .any(|attempt| builds.contains(&attempt.build));
+            }
             // A task that is no longer in a build's plan may be needed again, so all tasks that ran for it are kept.
             let mut attempts = record.attempts.iter();
             let ran = attempts.any(|attempt| rest.iter().any(|(id, _)| **id == attempt.build));
-            ran || others.contains(id)
+            ran || gone.is_empty()
+                || others.contains(id)
                 || match record.task.dataset() {
                     Some(dataset) => !datasets.contains(&dataset),
                     None => rest
@@ -83,14 +91,13 @@ impl Removal {
     }
 }
 
-/// What the builds in a ledger need.
+/// What the searches in a ledger need. A job keeps everything beside its result.
 pub fn needs(state: &State) -> Needs {
     let builds = state
-        .builds()
-        .iter()
+        .searches()
         // The build of a table keeps nothing in its base.
-        .filter(|(_, state)| state.build.table.is_none())
-        .map(|(id, state)| build_needs(id, &state.build));
+        .filter(|(_, build)| build.table.is_none())
+        .map(|(id, build)| build_needs(id, build));
     let trainings = state
         .tasks()
         .iter()
@@ -110,7 +117,9 @@ pub fn needs(state: &State) -> Needs {
         builds: builds.collect(),
         trainings: trainings.map(|(id, record)| (*id, training(record))).collect(),
         columns,
-        busy: running.map(|build| build.build.dataset).collect(),
+        busy: running
+            .filter_map(|state| Some(state.build.search()?.dataset))
+            .collect(),
     }
 }
 

@@ -8,8 +8,8 @@ export function Builds() {
   const { value, problem } = useLive('overview', 2);
   const row = build => [
     html`<a href=${`#/build/${encodeURIComponent(build.id)}`}><${Name} of=${build.id} /></a>`,
-    html`<${Name} of=${build.dataset} />`,
-    html`<span class=${`state ${phase(build.phase)}`}>${phase(build.phase)}</span>`,
+    html`<${Name} of=${build.dataset} />${build.job && html`<br />→ <${Name} of=${build.job.out} />`}`,
+    html`<span class=${`state ${stateOf(build)}`}>${stateOf(build)}</span>`,
     html`<${Meter} done=${build.done} all=${build.expected} label=${`Progress of ${build.id}`} /> ${build.done}/${build.expected}`,
     build.priority,
     date(build.submitted_at_ms),
@@ -18,12 +18,13 @@ export function Builds() {
   return html`<h1>Builds</h1>
     <${Trouble} problem=${problem} />
     ${value && html`<p class="quiet">${value.coordinator ? summary(value.workers) : 'No coordinator is running. This page shows the saved ledger.'} <span>${value.place}</span></p>`}
-    ${builds?.length > 0 && html`<section><${Table} caption="Builds, latest first" heads=${['build', 'dataset', 'state', 'tasks', '>priority', 'submitted']} rows=${builds.map(row)} /></section>`}
+    ${builds?.length > 0 && html`<section><${Table} caption="Builds, latest first" heads=${['build', 'images', 'state', 'tasks', '>priority', 'submitted']} rows=${builds.map(row)} /></section>`}
     ${builds?.length === 0 && html`<${Empty}>There are no builds yet. <a href="#/new">Start one.</a></${Empty}>`}`;
 }
 
-/** A phase is a word, or an object with one key: how the build ended. */
-function phase(phase) {
+/** `state` is sent only if it differs from the phase, which is a word, or an object that says how the build ended. */
+function stateOf({ state, phase }) {
+  if (state) return state;
   if (typeof phase === 'string') return phase;
   const ending = phase.ended?.ending;
   return ending === 'done' ? 'done' : 'refused';

@@ -3,6 +3,7 @@
 import { begin, useLive } from './api.js';
 import { Builds, NewBuild, Workers } from './builds.js';
 import { Explore } from './explore.js';
+import { Job } from './job.js';
 import { Trouble } from './parts.js';
 import { Progress } from './progress.js';
 import { Search } from './search.js';
@@ -12,6 +13,7 @@ import { html, render, useEffect, useState } from './vendor.js';
 const VIEWS = {
   '': ['Formats', Explore], progress: ['Progress', Progress], search: ['Search', Search], tasks: ['Tasks', Tasks], log: ['Log', Log],
 };
+const JOB_VIEWS = { '': ['Progress', Job], log: VIEWS.log };
 
 /** The parts of the address: `#/build/ID/tasks?state=done`. */
 function read() {
@@ -21,10 +23,11 @@ function read() {
 
 function Build({ id, view, query }) {
   const build = useLive(`builds/${encodeURIComponent(id)}/brief`, 1);
-  const [, View] = VIEWS[view] ?? VIEWS[''];
+  const views = build.value?.kind ? JOB_VIEWS : VIEWS;
+  const [, View] = views[view] ?? views[''];
   const link = name => `#/build/${encodeURIComponent(id)}${name && `/${name}`}`;
   const hasSearch = build.value?.search || build.value?.nets;
-  const tabs = Object.entries(VIEWS).filter(([name]) => name !== 'search' || hasSearch).map(
+  const tabs = Object.entries(views).filter(([name]) => name !== 'search' || hasSearch).map(
     ([name, [title]]) => html`<a href=${link(name)} aria-current=${name === view ? 'page' : null}>${title}</a>`,
   );
   const state = build.value && html`<span class=${`state ${build.value.state}`}>${build.value.state}</span>`;
@@ -34,6 +37,7 @@ function Build({ id, view, query }) {
   return html`<header class="build"><h1>${id} ${state} ${failed}</h1><nav aria-label="Build">${tabs}</nav></header>
     <${Trouble} problem=${build.problem} />
     ${build.value?.refused && html`<p class="trouble">This build cannot be done: ${build.value.refused}</p>`}
+    ${build.value?.reason && html`<p class="trouble">This build has ${build.value.state}: ${build.value.reason}</p>`}
     ${build.value?.group_warning && html`<p class="trouble" role="status">Warning: ${build.value.group_warning}</p>`}
     ${build.value?.worker_warnings?.map(warning => html`<p class="trouble" role="status">Warning: ${warning}</p>`)}
     ${build.value && html`<${View} key=${query} id=${id} build=${build.value} reload=${build.reload} query=${query} />`}`;

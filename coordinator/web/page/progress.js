@@ -11,18 +11,23 @@ const STAGES = {
   confirm: 'Confirm the answer', final: 'Train for deployment',
 };
 
-export function Progress({ id, build, reload }) {
+/** The buttons that change the state of a build. */
+export function Controls({ id, build, reload }) {
   const change = what => post(`builds/${encodeURIComponent(id)}/${what}`).then(reload);
   const isOpen = ['running', 'paused'].includes(build.state);
   const failed = build.quarantined === 1 ? '1 abandoned task' : `${build.quarantined} abandoned tasks`;
+  return html`<div class="actions">
+    ${build.state === 'running' && html`<${Action} run=${() => change('pause')}>Pause</${Action}>`}
+    ${['paused', 'cancelled'].includes(build.state) && html`<${Action} run=${() => change('resume')}>Resume</${Action}>`}
+    ${isOpen && html`<${Action} run=${() => change('cancel')} confirm=${`Cancel ${id}? Its results are kept, and it can be resumed.`}>Cancel</${Action}>`}
+    ${build.quarantined > 0 && html`<${Action} run=${() => change('retry')}>Retry ${failed}</${Action}>`}
+  </div>`;
+}
+
+export function Progress({ id, build, reload }) {
   const live = build.running.filter(task => task.curve.length > 0).slice(0, DRAWN_LIVE);
   return html`<section>
-      <div class="actions">
-        ${build.state === 'running' && html`<${Action} run=${() => change('pause')}>Pause</${Action}>`}
-        ${['paused', 'cancelled'].includes(build.state) && html`<${Action} run=${() => change('resume')}>Resume</${Action}>`}
-        ${isOpen && html`<${Action} run=${() => change('cancel')} confirm=${`Cancel ${id}? Its results are kept, and it can be resumed.`}>Cancel</${Action}>`}
-        ${build.quarantined > 0 && html`<${Action} run=${() => change('retry')}>Retry ${failed}</${Action}>`}
-      </div>
+      <${Controls} id=${id} build=${build} reload=${reload} />
       <ul class="stages">${build.stages.map(stage => html`<li key=${stage.stage}>
         <span>${STAGES[stage.stage] ?? stage.stage}</span>
         <${Meter} done=${stage.done} all=${stage.all} label=${STAGES[stage.stage] ?? stage.stage} />

@@ -22,6 +22,7 @@ mod plan;
 mod receipt;
 mod recipe;
 mod reuse;
+mod run;
 mod shard;
 mod state;
 mod stored;
@@ -31,7 +32,6 @@ pub(crate) mod tests;
 mod units;
 mod verify;
 mod ways_back;
-mod workers;
 
 pub use account::Account;
 pub(crate) use history::left_out;
@@ -39,6 +39,7 @@ pub use places::{check_apart, resolved};
 pub use receipt::Others;
 pub use recipe::Recipe;
 pub use reuse::Converted;
+pub use run::{PreparedStep, Run};
 pub use state::Tally;
 pub use verify::{Pair, verify};
 
@@ -97,15 +98,43 @@ pub struct Conversion {
 }
 
 /// The end of a run.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Summary {
     pub new: Tally,
     /// What earlier runs have done.
     pub earlier: Tally,
     pub account: Account,
     pub warnings: Vec<String>,
+    /// See [`Conversion::warnings`].
+    pub source_warnings: Vec<String>,
+    /// Whether the ordinary files of the result are WebDataset shards.
+    pub has_shards: bool,
+}
+
+impl Summary {
+    /// Whether this run or an earlier one has found a usable image.
+    pub fn has_images(&self) -> bool {
+        self.new.images + self.earlier.images > 0
+    }
 }
 
 impl Request {
+    fn state(&self, out: Base) -> State {
+        State::of_conversion(out, self.recipe.storage.format().map(|_| &self.name))
+    }
+
+    /// The checks that need no listing of the source.
+    fn check(&self, out: &Base, must_exist: bool) -> anyhow::Result<()> {
+        ensure!(
+            is_name(&self.name),
+            "{:?} cannot be the name of a dataset: {NAME_RULE}",
+            self.name
+        );
+        check_apart(&self.source, out.url())?;
+        self.state(out.clone()).check_claim(self, must_exist)
+    }
+
     fn options(&self) -> Options {
         Options {
             source: self.source.clone().into(),
@@ -134,16 +163,10 @@ impl Conversion {
         must_exist: bool,
         observer: &dyn Observer,
     ) -> anyhow::Result<Conversion> {
-        ensure!(
-            is_name(&request.name),
-            "{:?} cannot be the name of a dataset: {NAME_RULE}",
-            request.name
-        );
-        check_apart(&request.source, out.url())?;
+        request.check(&out, must_exist)?;
         let converter = Converter::new(&request.recipe)?;
         let folder = out.folder();
-        let mut state = State::of_conversion(out, converter.codebook().map(|_| &request.name));
-        state.check_claim(&request, must_exist)?;
+        let mut state = request.state(out);
         let mut history = History::default();
         let target = history.update(&mut state, &request, &converter)?;
         let mut options = request.options();
@@ -211,11 +234,6 @@ impl Conversion {
         Ok(self.units.get_or_init(|| units))
     }
 
-    /// Whether the ordinary files of the result are WebDataset shards.
-    pub fn has_shards(&self) -> bool {
-        self.input.has_shards
-    }
-
     /// Reasons to doubt that the source is understood as it was meant.
     pub fn warnings(&self) -> Vec<String> {
         let inventory = &self.input.inventory;
@@ -243,13 +261,14 @@ impl Conversion {
     /// Does what is missing of one portion of a step.
     pub fn work(&self, step: ConvertStep, portion: Portion, observer: &dyn Observer) -> anyhow::Result<()> {
         self.unless_ended((), || {
-            let noted = self.state.noted(step)?;
-            let own = |all: usize| Vec::from_iter(portion.of(all).filter(|nth| !noted.contains(nth)));
             if step == ConvertStep::Read {
-                return self.read(&own(self.plan.units()), observer);
+                return self.read(
+                    &self.state.open_units(step, portion, self.plan.units())?,
+                    observer,
+                );
             }
             let mixer = mix::Mixer::new(self)?;
-            let parts = own(mixer.parts);
+            let parts = self.state.open_units(step, portion, mixer.parts)?;
             let mut progress = Step::start(observer, "mixing parts", parts.len() as u64, 0);
             for part in parts {
                 progress.check()?;
@@ -257,6 +276,18 @@ impl Conversion {
                 progress.add(1);
             }
             Ok(())
+        })
+    }
+
+    /// The number of units in a step, and how many of those are not done.
+    pub fn left(&self, step: ConvertStep) -> anyhow::Result<[usize; 2]> {
+        self.unless_ended([0, 0], || {
+            let all = if step == ConvertStep::Mix {
+                mix::Mixer::new(self)?.parts
+            } else {
+                self.plan.units()
+            };
+            Ok([all, all.saturating_sub(self.state.noted(step)?.len())])
         })
     }
 
@@ -296,16 +327,8 @@ impl Conversion {
         Ok(())
     }
 
-    /// After a round that an earlier run had planned, plans one for what is still missing. Returns whether there is any.
-    pub fn go_on(&mut self) -> anyhow::Result<bool> {
-        if self.is_resumed {
-            self.begin()?;
-        }
-        Ok(!self.plan.items.is_empty())
-    }
-
-    /// Repairs columns, writes what concerns the whole result, and tidies up.
-    pub fn close(&mut self, observer: &dyn Observer) -> anyhow::Result<Summary> {
+    /// Repairs columns, writes what concerns the whole result, and tidies up. `build` is the name of the build that it follows.
+    pub fn close(&mut self, build: &str, observer: &dyn Observer) -> anyhow::Result<Summary> {
         if let Some(codebook) = self.converter.codebook() {
             self.mend(codebook, observer)?;
         }
@@ -335,7 +358,7 @@ impl Conversion {
         earlier.skipped.retain(|one| still.remove(&one.name));
         let leftovers = (0..self.state.round)
             .filter_map(|round| self.state.clear(round).or_else(|_| self.state.clear(round)).err());
-        Ok(Summary {
+        let summary = Summary {
             new: self.new.clone(),
             earlier,
             warnings: leftovers
@@ -343,19 +366,23 @@ impl Conversion {
                 .chain(self.ways_back())
                 .collect(),
             account,
-        })
+            source_warnings: self.warnings(),
+            has_shards: self.input.has_shards,
+        };
+        if summary.has_images() {
+            self.name_format(build)?;
+        }
+        Ok(summary)
     }
 
     /// Lets loaders name the format by its build.
-    pub fn name_format(&self, build: &str) -> anyhow::Result<()> {
+    fn name_format(&self, build: &str) -> anyhow::Result<()> {
         let out = &self.state.out;
         if let Some(format) = self.request.recipe.storage.format() {
-            dataset::name_format(
-                out,
-                &dataset::load_by_name(out, &self.request.name)?,
-                build,
-                format,
-            )?;
+            let manifest = dataset::load_by_name(out, &self.request.name)?;
+            if dataset::format_for(out, &manifest, build).ok() != Some(format) {
+                dataset::name_format(out, &manifest, build, format)?;
+            }
         }
         Ok(())
     }

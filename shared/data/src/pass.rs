@@ -1,4 +1,4 @@
-//! A resumable pass over a source, which any number of processes can share. Conversions and tables of predictions are such passes.
+//! A resumable pass over a source, which any number of processes can share. Conversions are such passes, and so were the tables of release 0.4.0.
 //!
 //! ```text
 //! PREFIX.claim                  what it is a pass of, which never changes
@@ -6,14 +6,13 @@
 //! PREFIX.3/STEP/17              the note of a unit, written when that is done
 //! ```
 //!
-//! Only the command lists the source. Everything that a worker writes follows from what is stored here, and the first writer of a
+//! Everything that a worker writes follows from what is stored here, and the first writer of a
 //! key wins. So a process may be killed, or do the work of another.
 
 pub(crate) mod listing;
 
 use crate::Base;
 use crate::base::unreadable;
-use crate::observer::Progress;
 use anyhow::Context;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
@@ -33,18 +32,6 @@ const LARGE: &str = "imgcalc-large-value";
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// A value unpacks to at most this multiple of its size.
 const GROWTH_MAX: u64 = 10_000;
-
-/// What a command needs in order to have workers do a step of the current round.
-pub trait Pass {
-    /// The number of units in a step, and how many of those are not done.
-    fn left(&self, step: ConvertStep) -> anyhow::Result<[usize; 2]>;
-
-    /// What all processes together have done of a step. `units` is the first number of [`Pass::left`].
-    fn progress(&self, step: ConvertStep, units: usize) -> anyhow::Result<Progress>;
-
-    /// Stores what workers need to know, and returns its key.
-    fn hand_out(&self) -> anyhow::Result<String>;
-}
 
 pub(crate) struct State {
     pub(crate) out: Base,
@@ -136,14 +123,6 @@ impl State {
             .iter()
             .filter_map(|name| name.parse().ok())
             .collect())
-    }
-
-    /// Stores a request for workers, and returns its key. They will write into these folders of the round.
-    pub(crate) fn hand_out(&self, request: &impl Serialize, folders: &[&str]) -> anyhow::Result<String> {
-        self.make_folders(folders);
-        let key = self.working(&format!("request-{}", Digest::of_value(request).short()));
-        store(&self.out, &key, request)?;
-        Ok(key)
     }
 
     /// Whoever owns the folders can delete what workers write there under another user.

@@ -65,6 +65,11 @@ impl Batches {
         }
         images - rest + self.sizes().find(|&size| size >= rest).unwrap_or(rest)
     }
+
+    /// The fewest images in a run whose last digits are those of a full batch. For one image, a CPU sums in another order.
+    pub(crate) fn steady_min(self) -> usize {
+        if matches!(self, Batches::Free(2..)) { 2 } else { 1 }
+    }
 }
 
 impl Sessions {

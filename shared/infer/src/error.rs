@@ -24,6 +24,8 @@ pub enum Error {
     EarlyStep(String),
     #[error("a model of the kind {} cannot have students, because its answers have no probabilities", .0.name())]
     NoProbabilities(Kind),
+    #[error("a student can be added only to a plain model, with a package that describes just those two")]
+    OtherStudent,
     #[error("the audit's share must be a number from 0 to 1, such as 0.01 for one image in a hundred")]
     AuditShare,
     #[error("the device must be cpu, cuda, or cuda:N for the GPU with number N")]

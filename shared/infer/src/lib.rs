@@ -15,7 +15,8 @@
 //! # Ok::<(), imgcalc_infer::Error>(())
 //! ```
 //!
-//! The predictor drives these parts in a loop. The host drives them through its queues, and a proof runs each net on all images.
+//! The predictor drives these parts in a loop, also for `imgcalc predict`. The host drives them through its queues, and a proof
+//! runs each net on all images.
 //!
 //! ```text
 //! Input ─▶ Image ─▶ Prepared ─▶ Net ─▶ Prediction ─▶ Cascade ─┬▶ answer
@@ -45,5 +46,5 @@ pub mod steps;
 pub use error::{Error, InputError, OutputError};
 pub use image::{Contents, Image, Input};
 pub use prediction::Prediction;
-pub use predictor::{Answered, Job, Predictor, Work};
+pub use predictor::{Answered, Answers, Caller, Details, Job, Predictor, Route, Work};
 pub use runtime::{Device, Runtime};

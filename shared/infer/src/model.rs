@@ -12,6 +12,7 @@ pub(crate) use outputs::{check_finite, sigmoid};
 pub use parts::Part;
 
 use crate::batches::Sessions;
+use crate::net::NetAnswer;
 use crate::prediction::Prediction;
 use crate::{Error, InputError};
 use imgcalc_codec::Picture;
@@ -37,6 +38,8 @@ pub struct ModelSession {
     batch_values: usize,
     /// Whether it answers a batch as it does single images, once that has been tried.
     takes_batches: Option<bool>,
+    /// See [`crate::net::Net::for_tables`].
+    is_for_tables: bool,
 }
 
 /// What a model's file says about its input.
@@ -148,6 +151,7 @@ impl ModelSession {
                 0
             },
             takes_batches: None,
+            is_for_tables: false,
             sessions,
             input,
         })
@@ -181,6 +185,11 @@ impl ModelSession {
 
     /// One prediction for each picture, which has been resized already. Objects are listed down to [`Model::score_min`].
     pub fn predict(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<Prediction>, Error> {
+        let answers = self.answer(model, pictures)?;
+        Ok(answers.into_iter().map(|(prediction, _)| prediction).collect())
+    }
+
+    pub(crate) fn answer(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<NetAnswer>, Error> {
         let shrink =
             |picture: &&Picture| picture.resized(Resize::stretch(Filter::OpenCv), model.shrunk(picture.size));
         let shrunk: Vec<Picture> = match model.rules.shrink {
@@ -196,13 +205,17 @@ impl ModelSession {
         let mut predictions = Vec::with_capacity(pictures.len());
         for places in self.batches(model, &pictures) {
             let batch: Vec<&Picture> = places.iter().map(|&at| pictures[at]).collect();
-            let images = self.batch_sizes(model, batch[0].size).padded(batch.len());
+            let sizes = self.batch_sizes(model, batch[0].size);
+            let least = if self.is_for_tables { sizes.steady_min() } else { 1 };
+            let images = sizes.padded(batch.len()).max(least);
             let arrays = self.run(model, &batch, images)?;
-            predictions.extend(
-                places
-                    .into_iter()
-                    .zip(outputs::read(model, &arrays, images, batch[0].size)?),
-            );
+            predictions.extend(places.into_iter().zip(outputs::read(
+                model,
+                &arrays,
+                images,
+                batch[0].size,
+                self.is_for_tables,
+            )?));
         }
         predictions.sort_by_key(|(at, _)| *at);
         Ok(predictions.into_iter().map(|(_, own)| own).collect())

@@ -3,7 +3,7 @@
 use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES, Sessions};
 use crate::model::{ModelSession, check_finite, sigmoid, softmax};
 use crate::planes::{self, Prepared};
-use crate::prediction::Prediction;
+use crate::prediction::{Prediction, Shortlist};
 use crate::{Error, InputError};
 use imgcalc_codec::{Picture, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
@@ -17,12 +17,16 @@ use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
 use std::borrow::Cow;
 use std::time::Duration;
 
+pub(crate) type NetAnswer = (Prediction, Option<Shortlist>);
+
 #[derive(Debug)]
 pub struct Net {
     body: Body,
     pub package: Package,
     /// For a model, those of an input of its usual size.
     pub batches: Batches,
+    /// The fewest images in a run of a graph.
+    batch_min: usize,
 }
 
 #[derive(Debug)]
@@ -71,6 +75,7 @@ impl Net {
             } else {
                 Batches::Free(CACHED_VALUES.div_ceil(package.shape().values()).min(BATCH_MAX))
             },
+            batch_min: 1,
             body: Body::Graph(sessions, reading),
             package,
         }
@@ -85,6 +90,7 @@ impl Net {
         let mut session = session.with_batches();
         Ok(Net {
             batches: session.batch_sizes(&model, model.shrunk(model.size)),
+            batch_min: 1,
             body: Body::Model(
                 PackagedModel {
                     session,
@@ -97,22 +103,44 @@ impl Net {
         })
     }
 
+    /// The same net for answers that are kept. On a CPU, their digits do not depend on how images are cut into batches, and a model
+    /// that detects also gives a [`Shortlist`].
+    pub fn for_tables(mut self) -> Net {
+        match &mut self.body {
+            Body::Graph(..) => self.batch_min = self.batches.steady_min(),
+            Body::Model(packaged) => packaged.session.use_for_tables(&packaged.model),
+        }
+        self
+    }
+
     /// One result for each image. If the batch fails, its images run one by one, so that a bad one fails alone.
     pub fn predict_each(&mut self, images: &[Prepared]) -> Vec<Result<Prediction, Error>> {
-        match self.predict_all(images) {
+        let answers = self.answer_each(images).into_iter();
+        answers
+            .map(|answer| answer.map(|(prediction, _)| prediction))
+            .collect()
+    }
+
+    pub(crate) fn answer_each(&mut self, images: &[Prepared]) -> Vec<Result<NetAnswer, Error>> {
+        match self.answer_all(images) {
             Ok(all) => all.into_iter().map(Ok).collect(),
             Err(why) if images.len() == 1 => vec![Err(why)],
             Err(_) => images
                 .chunks(1)
-                .flat_map(|image| self.predict_each(image))
+                .flat_map(|image| self.answer_each(image))
                 .collect(),
         }
     }
 
     /// One prediction for each image, or the first error.
     pub fn predict_all(&mut self, images: &[Prepared]) -> Result<Vec<Prediction>, Error> {
-        if let Body::Model(own) = &mut self.body {
-            return own.predict(images, &self.package);
+        let answers = self.answer_all(images)?;
+        Ok(answers.into_iter().map(|(prediction, _)| prediction).collect())
+    }
+
+    fn answer_all(&mut self, images: &[Prepared]) -> Result<Vec<NetAnswer>, Error> {
+        if let Body::Model(packaged) = &mut self.body {
+            return packaged.answer(images, &self.package);
         }
         let values = self.package.shape().values();
         let mut planes = Vec::with_capacity(images.len() * values);
@@ -124,7 +152,11 @@ impl Net {
                 }
             }
         }
-        self.predict(&planes)
+        let predictions = self.predict(&planes)?;
+        Ok(predictions
+            .into_iter()
+            .map(|prediction| (prediction, None))
+            .collect())
     }
 
     /// Runs a batch of each size, made of these images. `clock` gives the time since any fixed moment.
@@ -159,7 +191,7 @@ impl Net {
     /// A batch as the graph gets it: followed by blank images if it must have one of a few sizes.
     pub fn filled<'a>(&self, planes: &'a [i16]) -> Cow<'a, [i16]> {
         let each = self.package.shape().values();
-        let values = self.batches.padded(planes.len() / each) * each;
+        let values = self.batches.padded(planes.len() / each).max(self.batch_min) * each;
         let mut batch = Cow::Borrowed(planes);
         if planes.len() < values {
             batch.to_mut().resize(values, 0);
@@ -239,24 +271,31 @@ impl PackagedModel {
         }
     }
 
-    fn predict(&mut self, images: &[Prepared], package: &Package) -> Result<Vec<Prediction>, Error> {
+    fn answer(&mut self, images: &[Prepared], package: &Package) -> Result<Vec<NetAnswer>, Error> {
         let pictures: Vec<_> = images
             .iter()
             .map(|image| self.picture(image))
             .collect::<Result<_, _>>()?;
         let pictures: Vec<&Picture> = pictures.iter().map(Cow::as_ref).collect();
         let model = &self.model;
-        let mut predictions = self.session.predict(model, &pictures)?;
-        for (prediction, image) in predictions.iter_mut().zip(images) {
+        let mut answers = self.session.answer(model, &pictures)?;
+        for ((prediction, shortlist), image) in answers.iter_mut().zip(images) {
             if let Prediction::Objects(objects, _) = prediction {
-                objects.retain(|one| f64::from(one.score) >= model.threshold);
-                objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
+                objects.retain(|object| f64::from(object.score) >= model.threshold);
             }
-            if matches!(image, Prepared::Values(_)) {
-                prediction.undo(Fit::Model(model.reading()), package.size, model.size);
+            let shortlisted = shortlist.as_mut().map(|shortlist| &mut shortlist.objects);
+            for prediction in std::iter::once(prediction).chain(shortlisted) {
+                if let Prediction::Objects(objects, _) = prediction {
+                    objects
+                        .iter_mut()
+                        .for_each(|object| object.edges = object.edges.clipped());
+                }
+                if matches!(image, Prepared::Values(_)) {
+                    prediction.undo(Fit::Model(model.reading()), package.size, model.size);
+                }
             }
         }
-        Ok(predictions)
+        Ok(answers)
     }
 }
 

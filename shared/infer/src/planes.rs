@@ -20,6 +20,16 @@ pub enum Prepared {
     Picture(Picture),
 }
 
+impl Prepared {
+    /// The number of values that it holds.
+    pub fn values(&self) -> usize {
+        match self {
+            Prepared::Planes(values) | Prepared::Values(values) => values.len(),
+            Prepared::Picture(picture) => picture.samples.len(),
+        }
+    }
+}
+
 /// From an image's values in storage order.
 pub fn of_values(values: &[i16], package: &Package) -> Result<Prepared, InputError> {
     if package.model.is_some() {

@@ -24,6 +24,24 @@ pub enum Prediction {
     Text(Vec<u16>, Vec<f32>),
 }
 
+/// A detector's objects, with those that would count under a lower threshold or another `--detect`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shortlist {
+    pub objects: Prediction,
+    /// The score from which no object of any class is missing.
+    pub floor: f64,
+}
+
+impl Shortlist {
+    /// The most objects or labels that are kept although they do not count.
+    pub const SPARE_MAX: usize = 100;
+
+    /// The score down to which objects and labels are kept, unless they are too many.
+    pub fn lowest_floor(model: &Model) -> f64 {
+        (model.threshold / 2.0).min(0.05)
+    }
+}
+
 /// A class for each pixel of a segmenter's output.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClassMap {

@@ -1,6 +1,7 @@
 //! How files, folders and bases are specified on the command line and in specs.
 
 use clap::builder::{OsStringValueParser, Resettable, TypedValueParser};
+use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command, Parser, ValueHint};
 use imgcalc_shared::location::Location;
 use std::ffi::OsStr;
@@ -16,8 +17,23 @@ pub fn parse<P: Parser>() -> P {
         imgcalc_shared::task::Versions::pretend_raised(&kind);
     }
     let mut command = with_rules(P::command());
-    let mut matches = command.clone().get_matches();
+    let matches = command.clone().try_get_matches();
+    let mut matches = matches.unwrap_or_else(|error| without_secrets(error).exit());
     P::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.format(&mut command).exit())
+}
+
+/// Leaves only the scheme of a refused URL that may hold a password or a token.
+fn without_secrets(mut error: clap::Error) -> clap::Error {
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg] {
+        if let Some(ContextValue::String(text)) = error.get(kind)
+            && let Some((scheme, rest)) = text.split_once("://")
+            && rest.contains(['@', '?', '#'])
+        {
+            let shown = format!("{scheme}://…");
+            error.insert(kind, ContextValue::String(shown));
+        }
+    }
+    error
 }
 
 fn with_rules(command: Command) -> Command {

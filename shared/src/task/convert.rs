@@ -1,11 +1,11 @@
-//! A portion of a pass over a source: of a conversion, or of a table of predictions. What it has done is noted with the result, so the ledger keeps nothing of it.
+//! A portion of a conversion or of a table, as clients up to version 0.4.0 added it to a build. Such work is now a build of its own.
 
 use super::kind::{Facts, Kind};
 use super::{Guess, Outcome};
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::num::{NonZeroU8, NonZeroU32, NonZeroU64};
+use std::num::{NonZeroU32, NonZeroU64};
 use std::str::FromStr;
 
 /// See the module documentation.
@@ -63,15 +63,6 @@ impl ConvertStep {
     /// Whether it belongs to a table of predictions.
     pub fn is_of_table(self) -> bool {
         matches!(self, ConvertStep::Predict | ConvertStep::Learn)
-    }
-
-    /// The number of tasks for so many units. One that predicts gets several, to keep a worker's threads busy.
-    pub fn tasks(self, units: usize) -> NonZeroU8 {
-        let each = if self == ConvertStep::Predict { 4 } else { 1 };
-        u8::try_from(units.div_ceil(each))
-            .ok()
-            .and_then(NonZeroU8::new)
-            .unwrap_or(NonZeroU8::MAX)
     }
 
     /// What it is a step of.

@@ -184,3 +184,61 @@ fn an_outcome_of_another_kind_is_not_accepted() {
     assert!(!columns(8).accepts(&outcome));
     assert!(columns(8).accepts(&Outcome::Columns(ColumnsMade { objects: 1, bytes: 1 })));
 }
+
+#[test]
+fn a_step_of_a_prediction_accepts_only_its_own_plausible_outcomes() {
+    let request = ObjectRef {
+        key: "r".into(),
+        bytes: 1,
+        digest: Digest::of(b"r"),
+    };
+    let task = Task::Prediction(PredictionTask {
+        run: JobRun {
+            base: "file:///table".into(),
+            request,
+            number: std::num::NonZeroU64::MIN,
+        },
+        step: PredictionStep::Answer {
+            turn: 0,
+            portion: Portion::WHOLE,
+        },
+    });
+    let accepts = |found, seconds| task.accepts(&Outcome::Prediction { found, seconds });
+    let answered = |errors| PredictionOutcome::Answered { rows: 2, errors };
+    assert!(accepts(answered(2), 0.0));
+    assert!(!accepts(answered(3), 0.0) && !accepts(PredictionOutcome::Done, 0.0));
+    assert!(!accepts(answered(0), f64::NAN) && !accepts(answered(0), -1.0));
+    assert!(Versions::current().takes(&task, 1) && !Versions::unstated().takes(&task, 1));
+}
+
+#[test]
+fn released_rounds_and_counted_audits_pass_through_an_outcome() {
+    use crate::predict::{Round, Tally};
+    let listing = Digest::of(b"");
+    let guess = |classes: &[u16]| serde_json::json!({"confidence": 0.7, "classes": classes});
+    let findings = serde_json::json!({"classes": [[3, 3, 1], [3], []], "guesses": [guess(&[3]), guess(&[]), guess(&[])]});
+    let released =
+        serde_json::json!({"stage": "package", "limits": null, "listing": listing, "findings": findings});
+    let released: Round = serde_json::from_value(released).unwrap();
+    let mut twice = released.clone().with_counted_audits();
+    twice.findings.add(twice.findings.clone());
+    let audit = &twice.findings.audit;
+    assert_eq!(
+        [
+            audit.all,
+            audit.with_objects,
+            audit.of_class(1),
+            audit.of_class(2),
+            audit.of_class(3)
+        ],
+        [(6, 4), (4, 2), (2, 2), (0, 0), (4, 2)].map(|(images, changed)| Tally { images, changed })
+    );
+    let found = PredictionOutcome::Collected {
+        sections: 1,
+        rounds: vec![released, twice],
+        listing,
+    };
+    let outcome = Outcome::Prediction { found, seconds: 0.0 };
+    let text = serde_json::to_string(&outcome).unwrap();
+    assert_eq!(serde_json::from_str::<Outcome>(&text).unwrap(), outcome);
+}

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 16] = [
+const CURRENT: [(&str, u32); 18] = [
     ("columns", 1),
+    ("conversion", 1),
     ("convert", 1),
     ("embed", 1),
     ("evaluate", 1),
     ("model", 1),
+    ("prediction", 1),
     ("profile_access", 2),
     ("profile_alternating", 1),
     ("score", 1),

@@ -6,7 +6,7 @@ A conversion is tied to the real path of a local source, so only one whose sourc
 import os
 import re
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -26,6 +26,9 @@ class Server(ThreadingHTTPServer):
     tags_contents: bool
     # The names of the files that were read.
     fetched: set[str]
+    # Whether the request for a file gets no response, so that a program cannot finish before it is killed.
+    withholds: Callable[[Path], bool]
+    has_ended: threading.Event
 
     def tag(self, file: Path) -> str:
         return f'"{digest(file.read_bytes())}"' if self.tags_contents else '"1"'
@@ -52,6 +55,8 @@ class Handler(BaseHTTPRequestHandler):
             self.respond(200, f"<R>{rows}</R>".encode())
         elif not file.is_file():
             self.respond(404, b"")
+        elif self.command == "GET" and self.server.withholds(file):
+            self.server.has_ended.wait()
         elif part := re.match(r"bytes=(\d+)-(\d*)", self.headers.get("Range", "")):
             body = file.read_bytes()
             first = int(part[1])
@@ -83,6 +88,8 @@ def serving(programs: Programs, tags_contents: bool = False) -> Iterator[Server]
         server.root = programs.root
         server.tags_contents = tags_contents
         server.fetched = set()
+        server.withholds = lambda _: False
+        server.has_ended = threading.Event()
         address = f"http://127.0.0.1:{server.server_port}"
         before = programs.environment
         programs.environment = {name: value for name, value in before.items() if not name.startswith("AWS_")} | {
@@ -99,5 +106,6 @@ def serving(programs: Programs, tags_contents: bool = False) -> Iterator[Server]
         try:
             yield server
         finally:
+            server.has_ended.set()
             server.shutdown()
             programs.environment = before

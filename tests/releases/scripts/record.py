@@ -41,6 +41,9 @@ def pack(root: Path, archive: Path, forbidden: list[Path]) -> None:
         return entry
 
     for file in filter(Path.is_file, root.rglob("*")):
+        # A table's history names the source of its latest run, which need not exist.
+        if file.stem == "history":
+            continue
         stored = table_contents.decompressed(file)
         for path in forbidden:
             ensure(bytes(path) + b"/" not in stored, f"{file.relative_to(root)} names {path}, which other machines lack")

@@ -1,4 +1,4 @@
-"""Moves the tables of a fixture to another folder. A table's claim holds the real path of its source, under a checksum."""
+"""Moves the tables of version 0.4 to another folder. A table's claim holds the real path of its source, under a checksum."""
 
 import json
 import math

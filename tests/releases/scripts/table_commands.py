@@ -55,6 +55,17 @@ STUDENT_TABLES = {
 TABLES = FINISHED | LIBRARY_TABLES | STUDENT_TABLES | {"half.csv": f"{bucket.URL}/photos/test --model slow.onnx {PLAIN}"}
 CROWD_IMAGES = 8000
 ANSWERED = "answered.json"
+# Marks the fixtures from 0.5 on. Their rows are stamped with the source's path, so an unpacked folder counts as moved, and its images
+# are recognised by their content. An unfinished round needs the same source, so their crowd is in the bucket.
+MOVED = "moved"
+
+
+def is_moved(programs: Programs) -> bool:
+    return (programs.root / MOVED).exists()
+
+
+def arguments_of(programs: Programs, table: str) -> str:
+    return f"{bucket.URL}/{TABLES[table]}" if table in STUDENT_TABLES and is_moved(programs) else TABLES[table]
 
 
 def write_old_file(file: Path, contents: bytes) -> None:
@@ -64,6 +75,8 @@ def write_old_file(file: Path, contents: bytes) -> None:
 
 def blank(programs: Programs, folder: str) -> None:
     """Files keep their lengths and times, so they count as unchanged. If one is answered again, its row gets an error."""
+    if is_moved(programs):
+        return
     for file in paths(programs, folder):
         write_old_file(file, bytes(file.stat().st_size))
 
@@ -76,6 +89,8 @@ def write_crowd(programs: Programs, count: int = CROWD_IMAGES, blanked: Containe
     """Only a large source gets a student, so this one repeats a few images."""
     images = [file.read_bytes() for file in paths(programs, "inputs")]
     (programs.root / "crowd").mkdir()
+    if is_moved(programs):
+        blanked = ()
     for number in range(count):
         name = f"{number:04}.jpg"
         image = images[number % len(images)]
@@ -94,7 +109,7 @@ def predict(programs: Programs, table: str, arguments: str = "", fetched: set[st
     """The summary. `fetched` collects the names of the files that are read from the bucket."""
     # On one core, the units end in turn.
     with bucket.serving(programs, tags_contents=True) as server, one_core():
-        summary = ask(programs, f"imgcalc predict {arguments or TABLES[table]} --out tables/{table}")
+        summary = ask(programs, f"imgcalc predict {arguments or arguments_of(programs, table)} --out tables/{table}")
     if fetched is not None:
         fetched |= server.fetched
     return without_measurements(summary)

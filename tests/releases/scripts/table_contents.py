@@ -9,10 +9,22 @@ from contextlib import chdir
 from pathlib import Path
 
 import bucket
-import table_claims
+from faster_programs import paths
 from model_programs import one_core
 from programs import MODIFIED_SECONDS, Programs, ensure, wait_for
-from table_commands import ANSWERED, BUILDS, FINISHED, LIBRARY_TABLES, STUDENT_TABLES, TABLES, convert, predict, spec, write_crowd
+from table_commands import (
+    ANSWERED,
+    BUILDS,
+    FINISHED,
+    LIBRARY_TABLES,
+    MOVED,
+    STUDENT_TABLES,
+    arguments_of,
+    convert,
+    predict,
+    spec,
+    write_crowd,
+)
 
 # Every release starts from the same made-up files. The images are tinted mosaics, and some have stripes that are too fine for a
 # student. Those are a class of their own for `stripes.onnx`, and a quarter of the class yellow for `shades.onnx`. The models with
@@ -22,6 +34,8 @@ INPUTS = (
     *(f"./{folder}" for folder in ("photos", "inputs", "large", "few", "packed", "pools", "saved", "beside")),
     *(f"./{model}.onnx" for model in ("light", "slow", "stripes", "shades", "detector", "segmenter", "reader")),
 )
+# The value of the column `kind` for a stored row that holds an answer.
+ANSWER_KIND = 0
 # What each package is in the fixture for.
 PACKAGE_FIELDS = {
     "watched": b'"calibrations":[[',
@@ -80,17 +94,30 @@ def decompressed(file: Path) -> bytes:
     return contents
 
 
-def kill(programs: Programs, table: str, stage: str) -> None:
-    """Runs a table until one unit of a round of this stage is done."""
+def pending_round(programs: Programs, table: str, stage: str) -> int | None:
+    """The id of the round that has begun, if it is of this stage."""
+    history = records(programs, table) / "history"
+    if not history.exists():
+        return None
+    pending = json.loads(decompressed(history).split(b"\n", 1)[1])["pending"]
+    return pending["id"] if pending and pending["round"] and stage in pending["round"]["stage"] else None
 
-    def has_begun() -> bool:
-        plans = (plan for plan in records(programs, table).glob("round.*.plan") if not plan.with_suffix(".done").exists())
-        return any(f'"{stage}"' in plan.read_text()[:150] and any(plan.with_suffix("").glob("predict/[0-9]")) for plan in plans)
 
-    command = f"imgcalc predict {TABLES[table]} --out tables/{table}"
-    with bucket.serving(programs, tags_contents=True), one_core(), programs.running(command, own_group=True) as (process, _):
-        wait_for(f"a unit of the stage {stage} is done", process, has_begun)
-        os.killpg(process.pid, signal.SIGKILL)
+def kill(programs: Programs, table: str, stage: str, folder: str) -> None:
+    """Runs a table until a round of this stage has saved some answers. That round never gets the last third of the source `folder`."""
+    images = sorted(paths(programs, folder))
+    withheld = set(images[2 * len(images) // 3 :])
+
+    def has_saved() -> bool:
+        round_id = pending_round(programs, table, stage)
+        return round_id is not None and any(records(programs, table).glob(f"answers/{round_id:016x}-*.parquet"))
+
+    command = f"imgcalc predict {arguments_of(programs, table)} --out tables/{table}"
+    with bucket.serving(programs, tags_contents=True) as server, one_core():
+        server.withholds = lambda file: file in withheld and pending_round(programs, table, stage) is not None
+        with programs.running(command, own_group=True) as (process, _):
+            wait_for(f"the stage {stage} has saved answers", process, has_saved)
+            os.killpg(process.pid, signal.SIGKILL)
 
 
 def write_tables(programs: Programs) -> None:
@@ -98,37 +125,42 @@ def write_tables(programs: Programs) -> None:
     convert(programs)
     for table in FINISHED | LIBRARY_TABLES:
         predict(programs, table)
-    kill(programs, "half.csv", "package")
+    kill(programs, "half.csv", "package", "photos/test")
 
 
 def write_student(programs: Programs) -> None:
     tables = programs.root / "tables"
     write_crowd(programs)
     (tables / "proving").mkdir()
-    kill(programs, "proving/student.csv", "prove")
+    kill(programs, "proving/student.csv", "prove", "crowd")
     shutil.copytree(tables / "proving", tables / "answering")
-    kill(programs, "answering/student.csv", "cascade")
+    kill(programs, "answering/student.csv", "cascade", "crowd")
     shutil.copytree(tables / "answering", tables / "done")
     ensure(predict(programs, "done/student.csv")["faster"]["proofs"], "the fixture needs a table with a proved student")
 
 
 def write_answered(programs: Programs) -> None:
+    from pyarrow import parquet
+
+    def cells(answer: str) -> dict[str, object]:
+        header, finding = json.loads(answer)
+        return {"step": header["step"], "confidence": finding["classes"][0][1]}
+
     answered = {}
     for table in ("half.csv", *STUDENT_TABLES):
-        files = (file for file in records(programs, table).glob("round.*/predict/*") if file.name.isdigit())
-        units = (json.loads(decompressed(file).split(b"\n", 1)[1]) for file in files)
-        answered[table] = {row["name"]: row["cells"] for unit in units for row in unit["rows"]}
+        files = records(programs, table).glob("answers/*.parquet")
+        rows = (row for file in files for row in parquet.read_table(file).to_pylist())
+        answered[table] = {row["file"]: cells(row["answer"]) for row in rows if row["kind"] == ANSWER_KIND}
     (programs.root / ANSWERED).write_text(json.dumps(answered, sort_keys=True))
 
 
 def write(programs: Programs) -> None:
     """The programs' working directory must hold INPUTS."""
+    (programs.root / MOVED).touch()
     for step in (add_test_images, write_builds, write_pickles, write_tables, write_student, write_answered):
         step(programs)
     for folder in ("data/reports", "data/logs", "crowd"):
         shutil.rmtree(programs.root / folder, ignore_errors=True)
-    # A request names a local source too. Each run writes its own.
-    for file in (programs.root / "tables").rglob("request-*"):
-        if bytes(programs.root) in file.read_bytes():
-            file.unlink()
-    table_claims.move(programs.root, programs.root, table_claims.RECORDED)
+    # A request names local paths. Each run writes its own.
+    for requests in list((programs.root / "tables").rglob("requests")):
+        shutil.rmtree(requests)

@@ -46,6 +46,7 @@ async fn every_view_works_in_a_browser() -> anyhow::Result<()> {
     every_look(&browser, &id).await?;
     answer_of_a_model(&browser).await?;
     keyboard::shut_down(&browser).await?;
+    conversion(&browser, &group, &id).await?;
 
     let console = browser.get_log("browser").await?;
     ensure!(console.is_empty(), "the console is not empty: {console:?}");
@@ -118,6 +119,40 @@ async fn answer_of_a_model(browser: &Browser) -> anyhow::Result<()> {
     }
     browser.run("box.remove()").await?;
     browser.set_look(1280, "light").await
+}
+
+/// A conversion from a spec stops at its budget, and ends after a raise.
+async fn conversion(browser: &Browser, group: &Group<'_>, like: &str) -> anyhow::Result<()> {
+    let folder = group.sandbox.path("job");
+    std::fs::create_dir_all(folder.join("<b>photos"))?;
+    for level in 0..3 {
+        image::GrayImage::from_pixel(28, 28, image::Luma([level]))
+            .save(folder.join(format!("<b>photos/{level}.png")))?;
+    }
+    let spec = format!(
+        "budget = '0.001s'\n[convert]\nsource = '<b>photos'\nlike = '{like}'\nas = 'jpeg-75'\nno_labels = true\nout = 'small'"
+    );
+    std::fs::write(folder.join("spec.toml"), spec)?;
+    let submitted = group.ask(&["submit", "job/spec.toml", "--json"]).json();
+    let id = submitted["build"].as_str().context("an id")?;
+    browser.run(&format!("location.hash = '#/build/{id}'")).await?;
+    browser.shows("This build has stopped").await?;
+    browser.shows("job/<b>photos").await?;
+    browser.is_usable().await?;
+
+    let status = group
+        .ask(&["extend", id, "--budget", "1h", "--wait", "--json"])
+        .json();
+    ensure!(
+        status["state"] == "done" && folder.join("small").is_dir(),
+        "{status}"
+    );
+    browser.shows("3 of 3").await?;
+    browser.choose("Log").await?;
+    browser.until("document.querySelector('.log')").await?;
+    browser.choose("Builds").await?;
+    browser.shows("latest first").await?;
+    browser.shows("job/small").await
 }
 
 /// Starts `imgcalc web` and returns its link.

@@ -3,8 +3,11 @@
 import collections
 import csv
 import json
+import os
 import re
 import shutil
+import signal
+import subprocess
 import time
 import timeit
 from pathlib import Path
@@ -72,6 +75,79 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
     assert Path("own/.imgcalc/mine").exists()
     assert "need at least" in ask(f"predict photos/red/2.jpg {MODEL} --out one.jsonl --faster")["faster"]["no_students"]
     assert [(row["file"], row["class"]) for row in lines("one.jsonl")] == [("2.jpg", good["red/2.jpg"])]
+
+
+def test_answers_follow_the_contents_of_images_and_serve_other_tables() -> None:
+    tiny.photos("photos", 12)
+    save(Wasteful(1))
+    ask(f"predict photos {MODEL} --out t.jsonl")
+    before = {row["file"]: row["confidence"] for row in lines("t.jsonl")}
+    Path("photos").rename("moved")
+    assert ask(f"predict moved {MODEL} --out t.jsonl")["new"] == 0
+
+    shutil.copytree("moved", "copy/sorted", copy_function=shutil.copy)
+    low, middle, high = (sorted(before, key=before.__getitem__)[rank] for rank in (0, 1, -1))
+    shutil.copy(f"moved/{low}", f"copy/sorted/{high}")
+    line = f"predict copy {MODEL} --out t.jsonl"
+    assert ask(line)["reused"] == 12 and before[low] < before[middle]
+    after = before | {high: before[low]}
+    assert {row["file"].removeprefix("sorted/"): row["confidence"] for row in lines("t.jsonl")} == after
+
+    # Blank files of the same length and time would get errors if they were read again.
+    for file in Path("copy").glob("*/*/*"):
+        stat = file.stat()
+        file.write_bytes(bytes(stat.st_size))
+        os.utime(file, ns=(stat.st_atime_ns, stat.st_mtime_ns))
+    assert ask(f"{line} --threshold {(before[low] + before[middle]) / 2}")["errors"] == 0
+    assert {row["file"] for row in lines("t.jsonl") if not row["class"]} == {f"sorted/{low}", f"sorted/{high}"}
+    renamed = re.sub(r"--model-classes \S+", "--model-classes a,b,c", MODEL)
+    summary = ask(f"predict copy {renamed} --out t.parquet")
+    assert summary["steps"] == {"model": 12} and summary["classes"].keys() <= set("abc")
+
+
+def test_a_stopped_run_leaves_a_partial_table_and_a_second_command_waits_and_continues(monkeypatch: pytest.MonkeyPatch) -> None:
+    tiny.photos("photos", 6)
+    save(Wasteful(1))
+    line = f"predict photos {MODEL} --out t.csv --json"
+    run(line)
+    finished = Path("t.csv").read_text()
+    Image.new("RGB", (32, 32)).save("photos/new.png")
+    # This worker crashes the first time, and then never answers.
+    worker = os.environ.get("IMGCALC_WORKER") or Path(COMMAND[0]).with_name("imgcalc-worker")
+    script = f'#!/bin/sh\n[ "$1" = run-tasks ] || exec "{worker}" "$@"\nmkdir crashed && kill -9 $$\necho stuck >&2\nexec sleep 300\n'
+    Path("worker").write_text(script)
+    Path("worker").chmod(0o755)
+
+    def start_until(words: str) -> subprocess.Popen[str]:
+        process = subprocess.Popen(COMMAND + line.split(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        assert any(words in message for message in process.stderr or ())
+        return process
+
+    with monkeypatch.context() as patch:
+        patch.setenv("IMGCALC_WORKER", str(Path("worker").absolute()))
+        first = start_until("stuck")
+    second = start_until("another command is working on")
+    second.send_signal(signal.SIGSTOP)
+    try:
+        first.send_signal(signal.SIGINT)
+        assert "t.partial.csv" in first.communicate(timeout=120)[1] and first.returncode == 130
+        assert Path("t.partial.csv").read_text() == finished
+    finally:
+        second.send_signal(signal.SIGCONT)
+    summary = json.loads(second.communicate(timeout=120)[0])
+    assert (summary["rows"], summary["new"]) == (7, 1) and not Path("t.partial.csv").exists()
+
+
+def test_refusals_leave_no_hidden_folder_and_show_no_secret() -> None:
+    Path("photos").mkdir()
+    assert "no image files" in run("predict photos --model m.onnx --out t.csv", fails=True).stderr
+    Image.new("RGB", (8, 8)).save("photos/a.png")
+    words = ["predict", "photos", "--model", "m.onnx", "--out", "t.json"]
+    url = "s3://key:hush@bucket/t.json"
+    commands = [[url if word == replaced else word for word in words] for replaced in words[1::2]]
+    for command in [*commands, [*words, "--columns", url]]:
+        assert "hush" not in run(" ".join(command), fails=True).stderr
+    assert not list(Path().glob(".t.*"))
 
 
 def test_every_kind_of_answer_has_its_columns():

@@ -7,7 +7,7 @@ use imgcalc_program::logging;
 use imgcalc_trainer::stages::{self, Context};
 use imgcalc_trainer::{add, device, doctor, pace, package};
 use imgcalc_version::VERSION;
-use imgcalc_worker::hardware::{Device, cores};
+use imgcalc_worker::hardware::{Device, cores, uses_gpu};
 use imgcalc_worker::job::answer;
 use imgcalc_worker::runner::arguments::RunnerArgs;
 use imgcalc_worker::runner::{self, Stages};
@@ -40,8 +40,8 @@ enum Verb {
     Package(package::Args),
     /// Write a trained net as a model; started by `imgcalc find`.
     ExportModel(package::Export),
-    /// Train students; started by `imgcalc predict`.
-    LearnPortion(imgcalc_worker::stages::predict::Args),
+    /// Run the tasks that arrive on stdin, such as trainings of students; started by `imgcalc predict`.
+    RunTrainerTasks,
     /// Measure how fast a net is trained; started by `imgcalc find`.
     Pace(pace::Args),
     /// Check the devices of this machine; started by `imgcalc doctor`.
@@ -63,10 +63,7 @@ fn main() -> ExitCode {
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
-    if matches!(
-        cli.verb,
-        Verb::AddNet(_) | Verb::LearnPortion(_) | Verb::Pace(_) | Verb::Trial(_)
-    ) {
+    if matches!(cli.verb, Verb::AddNet(_) | Verb::Pace(_) | Verb::Trial(_)) {
         device::load_and_try(cli.device)?;
     }
     match cli.verb {
@@ -80,7 +77,10 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             answer(&package::write(&args)?)
         }
         Verb::ExportModel(args) => answer(&package::export(&args)?),
-        Verb::LearnPortion(args) => Ok(stages::learn(&args.task(true)?, 0, cores(), true, &mut ())?),
+        Verb::RunTrainerTasks => runner::local::run::<Context>(cli.device, |wanted| {
+            device::load_and_try(wanted)?;
+            Ok(uses_gpu().into())
+        }),
         Verb::Pace(args) => answer(&pace::measure(&args)?),
         Verb::Doctor => answer(&doctor::check(cli.device, cores())),
         Verb::Trial(args) => answer(&doctor::train(&args)?),

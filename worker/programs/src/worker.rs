@@ -117,9 +117,9 @@ enum Verb {
         #[arg(long)]
         without_trainer: bool,
     },
-    /// Answer the images of a round; started by `imgcalc predict`.
+    /// Run the tasks that arrive on stdin; started by `imgcalc predict`.
     #[command(hide = true)]
-    PredictPortion(stages::predict::Args),
+    RunTasks,
     #[command(flatten)]
     Job(Job),
     /// Print the hardware class of this machine; a profile is valid for one hardware class only.
@@ -170,7 +170,9 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             let options = args.set_up(cli.device, hardware::choose)?;
             ignore_closed_pipe(runner::run::<stages::Context>(options)).context("cannot write to the agent")
         }
-        Some(Verb::PredictPortion(args)) => args.run(cli.device),
+        Some(Verb::RunTasks) => runner::local::run::<stages::Context>(cli.device, |device| {
+            Ok(hardware::choose(device)?.map_or(0, |cuda| cuda.driver.gpus.len()))
+        }),
         Some(Verb::Job(job)) => job.run(),
         Some(Verb::Hardware {
             threads,

@@ -15,6 +15,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// Time allowed for an unwanted job to stop before its runner is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
+/// The same for a job that first saves its answers, and writes the partial table.
+const ANSWERS_STOP_LIMIT: Duration = Duration::from_secs(30);
 /// How long to wait for a job's remaining log lines after its last event: they come through a separate pipe.
 const LAST_LINES_LIMIT: Duration = Duration::from_millis(50);
 /// A signal to all processes of the worker may reach the agent this much later than the runner.
@@ -27,6 +29,13 @@ pub(super) async fn run(
     reporter: &mut Reporter,
     shutdown: &mut Shutdown,
 ) -> Result<(Result<Outcome, Failure>, Option<Runner>), CallError> {
+    let answers_images = crate::stages::answers_images(&job.task);
+    let stop_limit = if answers_images {
+        ANSWERS_STOP_LIMIT
+    } else {
+        STOP_LIMIT
+    };
+    let mut is_answering = false;
     runner.send(&Request::Job(Box::new(job))).await;
     let mut stopping: Option<Stopping> = None;
     let mut lost = None;
@@ -34,7 +43,10 @@ pub(super) async fn run(
         let kill_at = stopping.as_ref().map(|stopping| stopping.kill_at);
         tokio::select! {
             output = runner.next() => match output {
-                Some(RunnerOutput::Event(Event::Progress(progress))) => reporter.progress(progress),
+                Some(RunnerOutput::Event(Event::Progress(progress))) => {
+                    is_answering = answers_images;
+                    reporter.progress(progress);
+                }
                 Some(RunnerOutput::Event(Event::Reads(reads))) => reporter.reads(reads),
                 Some(RunnerOutput::Event(Event::Warnings(warnings))) => reporter.warn(warnings),
                 Some(RunnerOutput::Line(line)) => reporter.log(&line),
@@ -54,12 +66,12 @@ pub(super) async fn run(
                     };
                     break (Err(failure), None);
                 }
-                None => break (Err(death(runner, stopping, shutdown).await), None),
+                None => break (Err(death(runner, stopping, is_answering, shutdown).await), None),
             },
             news = reporter.news() => match news {
                 News::Stop(reason) if stopping.is_none() => {
                     tracing::info!(reason, "the attempt is no longer wanted");
-                    let limit = Instant::now() + STOP_LIMIT;
+                    let limit = Instant::now() + stop_limit;
                     stopping = Some(Stopping::begin(&mut runner, Request::Stop, reason, limit).await);
                 }
                 News::Stop(_) => {}
@@ -67,7 +79,7 @@ pub(super) async fn run(
                 News::Lost(error) => {
                     // A later attempt may find the checkpoint.
                     if stopping.is_none() {
-                        let (reason, limit) = (error.to_string(), Instant::now() + STOP_LIMIT);
+                        let (reason, limit) = (error.to_string(), Instant::now() + stop_limit);
                         stopping = Some(Stopping::begin(&mut runner, Request::Drain, reason, limit).await);
                     }
                     lost = Some(error);
@@ -117,7 +129,13 @@ async fn last_lines(runner: &mut Runner, reporter: &Reporter) {
     }
 }
 
-async fn death(runner: Runner, stopping: Option<Stopping>, shutdown: &mut Shutdown) -> Failure {
+/// While a runner `is_answering`, an image may make a library exit, which is no fault of the machine.
+async fn death(
+    runner: Runner,
+    stopping: Option<Stopping>,
+    is_answering: bool,
+    shutdown: &mut Shutdown,
+) -> Failure {
     let death = runner.autopsy().await;
     if let Some(Stopping { reason, .. }) = stopping {
         return preempted(reason);
@@ -133,7 +151,7 @@ async fn death(runner: Runner, stopping: Option<Stopping>, shutdown: &mut Shutdo
             format!("the runner could not allocate memory ({how})"),
         );
     }
-    match death.reason {
+    match death.reason.filter(|_| !is_answering) {
         Some(reason) => {
             let reason = reason.trim_start_matches("error: ");
             Failure::machine(format!(

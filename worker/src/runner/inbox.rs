@@ -33,7 +33,7 @@ impl Ending {
         self.keep.load(Ordering::Relaxed)
     }
 
-    fn raise(&self, keep: bool) {
+    pub(super) fn raise(&self, keep: bool) {
         self.keep.store(keep, Ordering::Relaxed);
         // A thread that sees `stop` also sees the matching value of `keep`.
         self.stop.store(true, Ordering::Release);

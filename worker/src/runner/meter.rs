@@ -14,16 +14,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The same during a measurement, which is disturbed no more often than by the agent's heartbeats.
 const PROFILE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs `work`, which does `task` and reads from `base`. Reports regularly, and when it is done.
-pub(super) fn run<T>(base: &Base, task: &Task, work: impl FnOnce() -> T) -> T {
+/// Runs `work`, which does `task`. `reads` gives the counters of its base. Reports regularly, and when it is done.
+pub(super) fn run<T>(reads: impl Fn() -> Reads + Send, task: &Task, work: impl FnOnce() -> T) -> T {
     let is_alone = task.is_profile();
-    let has_model = matches!(task, Task::Model(_));
+    let has_model = matches!(task, Task::Model(_)) || crate::stages::answers_images(task);
     let interval = if is_alone {
         PROFILE_INTERVAL
     } else {
         CHECK_INTERVAL
     };
-    let before = base.reads();
+    let before = reads();
     let (done, ends) = channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
@@ -40,7 +40,7 @@ pub(super) fn run<T>(base: &Base, task: &Task, work: impl FnOnce() -> T) -> T {
                         protocol::write_line(&mut io::stdout().lock(), &Event::Warnings(warnings.clone()));
                     warned = warnings;
                 }
-                let now = base.reads() - before;
+                let now = reads() - before;
                 if ended || (!is_alone && now != reported) {
                     // If the agent is gone, stdin is closed too, which makes this process exit.
                     let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Reads(now));

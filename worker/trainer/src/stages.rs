@@ -22,16 +22,16 @@ use imgcalc_engine::{Definition, EngineError, Feeds};
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{
-    ConvertStep, Failure, FailureClass, FasterStep, Input, ModelStep, ModelTask, Outcome, Task, TrainTask,
+    Failure, FailureClass, FasterStep, Input, ModelStep, ModelTask, Outcome, Task, TrainTask,
 };
 use imgcalc_shared::training::Net;
 use imgcalc_worker::runner::{Options, Stages};
+use imgcalc_worker::stages::predict::Learn;
 use imgcalc_worker::stages::{failure_of, stop_if_asked, student_values};
 use std::sync::Arc;
 use steady::Steady;
 
 pub use imgcalc_worker::stages::{Attempt, Cadence, Observer, Progress, tidy};
-pub use learn::learn;
 pub(crate) use train::Silent;
 pub use train::accompany;
 
@@ -139,6 +139,8 @@ impl Context {
 }
 
 impl Stages for Context {
+    const LEARN: Option<Learn> = Some(learn::learn);
+
     fn open(options: &Options) -> Result<Self, Failure> {
         let mut context = Context::new(options.open_base()?, options.threads, options.cadence);
         context.devices = options.devices;
@@ -258,13 +260,11 @@ fn run_once(
             &mut context.steady,
             observer,
         ),
-        Task::Convert(task) if task.step == ConvertStep::Learn => {
-            context
-                .worker
-                .passed(learn(task, attempt.token, context.threads, false, observer))
-        }
-        Task::Columns(_) | Task::Convert(_) | Task::Sizes(_) | Task::Model(_) => {
-            context.worker.run(task, attempt, observer)
-        }
+        Task::Columns(_)
+        | Task::Convert(_)
+        | Task::Sizes(_)
+        | Task::Model(_)
+        | Task::Prediction(_)
+        | Task::Conversion(_) => context.worker.run(task, attempt, observer),
     }
 }

@@ -37,7 +37,7 @@ impl Capabilities {
         let wanted = waiting.hardware.as_deref();
         let mut classes = self.earlier.iter().chain([&self.hardware]);
         wanted.is_none_or(|wanted| classes.any(|own| class_serves(own, wanted)))
-            && self.base.as_ref().is_none_or(|base| *base == waiting.base)
+            && (waiting.suits_any_base || self.base.as_ref().is_none_or(|base| *base == waiting.base))
     }
 }
 
@@ -57,6 +57,7 @@ mod tests {
         let pool = of("c").after(Some(of("b").after(Some(of("a")))));
         let suits = |class: &str| {
             pool.suits(&Waiting {
+                suits_any_base: false,
                 hardware: Some(class.into()),
                 base: pool.base.clone().unwrap_or_default(),
                 tasks: 1,

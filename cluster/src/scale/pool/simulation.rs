@@ -123,6 +123,7 @@ impl Cluster {
             })
         });
         let waiting = Waiting {
+            suits_any_base: false,
             hardware: None,
             base: "b".into(),
             tasks: self.waiting,

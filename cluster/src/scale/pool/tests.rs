@@ -79,6 +79,7 @@ pub(super) fn pool(settings: &str, running: &[&str]) -> (Pool, Fake) {
 /// One task is waiting, and these workers are registered.
 fn demand(workers: Vec<WorkerView>) -> Demand {
     let waiting = Waiting {
+        suits_any_base: false,
         hardware: None,
         base: "b".into(),
         tasks: 1,

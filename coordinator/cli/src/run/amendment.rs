@@ -1,17 +1,22 @@
 //! Requests an amendment to a build and waits for it to finish. Running coordinators do the work; if there are
 //! none, this process does it.
 
+use crate::run::job::follow;
 use crate::run::local::LocalCoordinator;
 use crate::show::answer::AnswerArgs;
+use crate::show::job::status_text;
 use crate::show::watch;
 use anyhow::bail;
+use imgcalc_client::control::NOT_RUNNING;
 use imgcalc_client::first_weights;
+use imgcalc_client::job_status::JobStatus;
+use imgcalc_client::offline::open_alone;
 use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::budget::Limit;
-use imgcalc_planning::build::Amendment;
+use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_program::note;
 use imgcalc_proto::client::CallError;
 use imgcalc_proto::to_wire;
@@ -119,6 +124,44 @@ pub(crate) async fn amend(
                 .map(Some)
         }
     }
+}
+
+/// Gives a prediction or a conversion a larger budget.
+pub(crate) async fn raise_job_budget(
+    mut source: Source,
+    id: &BuildId,
+    limit: Limit,
+    how: &HowArgs,
+    target: &Target,
+) -> anyhow::Result<()> {
+    let output = how.answer.for_job()?;
+    let job = source.job_view(id, false).await?.job;
+    if let Some(now) = job
+        .limit()
+        .filter(|now| limit.has_unit_of(*now) && limit.amount < now.amount)
+    {
+        bail!("build {id} already has a budget of {now}; ask for more");
+    }
+    let amendment = Amendment::Grant(limit.into());
+    let Source::Running(group) = source else {
+        let _lock = target.data_dir.lock("imgcalc extend")?;
+        let peer = open_alone(&target.data_dir).await?;
+        peer.amend(id.clone(), amendment).await?;
+        peer.close().await;
+        note!("build {id} has a budget of {limit}, but {NOT_RUNNING}");
+        return how.answer.print_id(id);
+    };
+    let request = AmendRequest {
+        build: id.to_string(),
+        amendment_json: to_wire(&amendment),
+    };
+    group.call(BuildsClient::amend, request).await?;
+    note!("build {id} has a budget of {limit}");
+    if how.wait {
+        return output.print(&JobStatus::new(&follow(&job, target).await?, true), status_text);
+    }
+    note!("watch it: imgcalc status {id}{}", target.flag());
+    how.answer.print_id(id)
 }
 
 /// Explains the answer of coordinators that do not know a method.

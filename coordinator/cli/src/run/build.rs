@@ -25,12 +25,12 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tokio::task::block_in_place;
 
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct BuildArgs {
-    /// Build spec, a TOML file.
+    /// The spec of a search, a prediction or a conversion: a TOML file.
     pub(crate) spec: PathBuf,
     /// Use a profile recorded with `imgcalc profile export` instead of measuring; it may come from any hardware
     /// class.
@@ -47,13 +47,6 @@ pub(crate) struct BuildArgs {
     pub(crate) budget: Option<Limit>,
 }
 
-/// Reads a spec. `budget` replaces the one that it has.
-pub(crate) fn read_spec(path: &Path, budget: Option<Limit>) -> anyhow::Result<SpecFile> {
-    let mut file = spec_file::read(path)?;
-    file.spec.budget = budget.or(file.spec.budget);
-    Ok(file)
-}
-
 /// Says so if a known build has another budget than its spec asks for.
 pub(crate) fn note_kept_budget(file: &SpecFile, build: &Build) {
     if let Some(limit) = build.limit().filter(|limit| Some(*limit) != file.spec.budget) {
@@ -63,12 +56,12 @@ pub(crate) fn note_kept_budget(file: &SpecFile, build: &Build) {
 
 /// Runs the build until it ends. `what` describes this process to others that want the data directory.
 pub(crate) async fn to_end(
+    file: &SpecFile,
     arguments: &BuildArgs,
     what: &str,
     target: &Target,
 ) -> anyhow::Result<Box<BuildView>> {
-    let file = read_spec(&arguments.spec, arguments.budget)?;
-    let dataset = spec_file::dataset(&file)?;
+    let dataset = spec_file::dataset(file)?;
     let workers = arguments.workers.unwrap_or(file.spec.workers.count);
     let own = hardware_class(file.spec.workers.threads, 1)?;
     let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
@@ -85,7 +78,7 @@ pub(crate) async fn to_end(
             "profile.hardware = {named:?}: this machine is {hardware:?}; supply a recorded profile with --profile"
         );
     }
-    let surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
+    let surroundings = spec_file::surroundings(file, dataset, measured_on.clone())?;
     let mut build = file
         .spec
         .resolve(&surroundings)?
@@ -174,7 +167,7 @@ pub(crate) async fn to_end(
         if known { "continuing" } else { "started" },
         data_dir.0.display()
     );
-    note_kept_budget(&file, &view.build);
+    note_kept_budget(file, &view.build);
     advise(&build, &surroundings.dataset);
 
     let view = here.run(&id, workers, file.spec.workers.threads).await?;

@@ -43,6 +43,15 @@ impl AnswerArgs {
         Ok(())
     }
 
+    /// The output of a prediction or a conversion, which has no report.
+    pub(crate) fn for_job(&self) -> anyhow::Result<Output> {
+        ensure!(
+            self.report.is_none(),
+            "only a search has a report; leave --report out"
+        );
+        Ok(self.output)
+    }
+
     /// Prints the id of a build without waiting for its answer.
     pub(crate) fn print_id(&self, id: &BuildId) -> anyhow::Result<()> {
         self.output.print(&json!({ "build": id }), |_| id)

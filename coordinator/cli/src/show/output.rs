@@ -40,6 +40,10 @@ pub(crate) struct ListOutput {
 }
 
 impl Output {
+    pub(crate) fn is_json(self) -> bool {
+        self.json
+    }
+
     /// Prints `value` as JSON if `--json` is set, otherwise as the text that `text` returns.
     pub(crate) fn print<T: Serialize, D: Display>(
         self,

@@ -93,8 +93,10 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
 pub(crate) fn running_words(running: &RunningAttempt) -> String {
     let mut words = format!("{}: {}", printable(&running.worker), unnamed(&running.what));
     if let Some(progress) = &running.progress {
-        words += &format!(", epoch {}/{}", progress.epoch, progress.epochs);
-        words += &format!(", loss {:.3}", progress.loss);
+        if progress.epochs > 0 {
+            words += &format!(", epoch {}/{}", progress.epoch, progress.epochs);
+            words += &format!(", loss {:.3}", progress.loss);
+        }
         if progress.accuracy.is_some() {
             words += &format!(", accuracy {}", percent(progress.accuracy));
         }

@@ -177,6 +177,7 @@ impl Watch {
                     | Stage::Chain
                     | Stage::Compared
                     | Stage::Baseline
+                    | Stage::Job
                     | Stage::Final => format!("{chain}/{} of the chain", plan.chain_expected),
                 };
                 let what = match net_search::of_task(plan, planned.id) {
@@ -231,6 +232,7 @@ fn reported_as(stage: Stage) -> Option<&'static str> {
         | Stage::Compared
         | Stage::Baseline
         | Stage::Confirm
+        | Stage::Job
         | Stage::Final => None,
     }
 }

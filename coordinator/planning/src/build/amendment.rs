@@ -1,6 +1,7 @@
 //! Requests that are made after a build was submitted.
 
 use super::{Build, is_class};
+use crate::budget::other_unit;
 use crate::confirm::{Confirm, Goal};
 use crate::limit::{CutScope, Cutoff, Grant};
 use crate::search::{Budget, PARALLEL_MAX};
@@ -97,13 +98,7 @@ impl Build {
         let is_of_pass = matches!(amendment, Amendment::Convert { .. } | Amendment::Withdraw { .. });
         match amendment {
             _ if self.table.is_some() && !is_of_pass => self.without_answer(),
-            Amendment::Grant(Grant { limit, .. }) => {
-                let now = self.limit().filter(|now| !now.has_unit_of(*limit))?;
-                Some(format!(
-                    "budget = {limit}: build {} has a budget of {now}; raise it in the same unit",
-                    self.id()
-                ))
-            }
+            Amendment::Grant(grant) => other_unit(&self.id(), self.limit()?, grant.limit),
             Amendment::Cutoff(_) => self
                 .limit()
                 .is_none()

@@ -12,6 +12,13 @@ impl Build {
         })
     }
 
+    /// Why its last step was withdrawn, if it is the build of a table.
+    pub fn table_failure(&self) -> Option<&str> {
+        self.table.as_ref()?;
+        let is_step = |amendment: &Amendment| matches!(amendment, Amendment::Convert { .. });
+        self.withdrawal(self.amendments.iter().rposition(is_step)?)
+    }
+
     /// The first task of each step that has not been withdrawn, with the position of its amendment.
     pub fn conversions(&self) -> impl Iterator<Item = (usize, ConvertTask)> {
         let amendments = self.amendments.iter().enumerate();

@@ -165,6 +165,15 @@ impl<'a> Recalls<'a> {
             usual: asked.unwrap_or((1.0 - 2.0 * lose).clamp(RECALL_MIN, RECALL)),
         }
     }
+
+    /// The recall that the user's value replaces: that of the named classes, or without any, that of all.
+    pub(crate) fn adjustable(&self) -> f64 {
+        if self.protect.is_empty() {
+            self.usual
+        } else {
+            self.named
+        }
+    }
 }
 
 /// The independent images that prove a recall with 95 % certainty, if none is lost.

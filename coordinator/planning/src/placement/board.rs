@@ -109,11 +109,11 @@ impl<'a> Board<'a> {
     /// No new work starts on the chosen machine, so it stays the one with the fewest running tasks. The next
     /// round picks it again, or another machine that is no busier, so the profile does get its turn.
     pub(super) fn reserve_machines(&mut self, tasks: &[usize]) {
-        let mut seen: HashSet<(Option<&str>, &str)> = HashSet::new();
+        let mut seen: HashSet<(Option<&str>, Option<&str>)> = HashSet::new();
         for &task in tasks.iter().filter(|task| self.problem.tasks[**task].exclusive) {
             // Profiles of one class and base fit the same workers, except those with excluded or failed pairs.
             let Ready { hardware, base, .. } = &self.problem.tasks[task];
-            if !self.is_particular(task) && !seen.insert((hardware.as_deref(), base)) {
+            if !self.is_particular(task) && !seen.insert((hardware.as_deref(), base.as_deref())) {
                 continue;
             }
             let fitting = (0..self.problem.workers.len()).filter(|worker| self.fits(task, *worker));
@@ -233,7 +233,7 @@ impl<'a> Board<'a> {
             .hardware
             .as_ref()
             .is_none_or(|class| class_serves(&worker.hardware, class));
-        let on_base = worker.base.as_ref().is_none_or(|base| *base == task.base);
+        let on_base = worker.base.is_none() || task.base.is_none() || worker.base == task.base;
         !worker.closed && on_hardware && on_base && !self.problem.excluded.contains(&(index, at))
     }
 

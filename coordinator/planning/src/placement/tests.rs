@@ -31,7 +31,7 @@ fn training(build: usize, path: f64) -> Ready {
         path,
         exclusive: false,
         hardware: None,
-        base: "b".into(),
+        base: Some("b".into()),
         parent: None,
         family: None,
         gpus: GpuDemand::Most,

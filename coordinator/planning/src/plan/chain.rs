@@ -467,7 +467,8 @@ impl Rounds<'_, '_> {
             | Stage::Compared
             | Stage::Baseline
             | Stage::Confirm
-            | Stage::Final => format!("the training of {} ({})", link.format, track.strategy.words()),
+            | Stage::Final
+            | Stage::Job => format!("the training of {} ({})", link.format, track.strategy.words()),
         };
         if self.draft.columns(link.format.family()).status == Readiness::Quarantined {
             if track.stage == Stage::Chain {

@@ -62,7 +62,7 @@ impl Cuts {
     /// A result that comes after the cutoff is not used, because it could change the finalists during their test.
     pub(super) fn leave_out(&mut self, id: TaskId, task: &Task, stage: Stage, results: &dyn Results) -> bool {
         let last = match stage {
-            Stage::Profile | Stage::Columns | Stage::Final => None,
+            Stage::Profile | Stage::Columns | Stage::Final | Stage::Job => None,
             Stage::Embedding | Stage::Chain if *self.root.get_or_insert(id) == id => None,
             // All trainings of a design start from its shared nets.
             Stage::Design if matches!(task, Task::Train(_)) || task.is_profile() => None,
@@ -130,7 +130,7 @@ impl Plan {
             Stage::Baseline => Some("the baselines"),
             Stage::Confirm if build.faster().is_some() => Some("the training of students"),
             Stage::Confirm => Some("the choice of finalists among formats and ordinary files"),
-            Stage::Profile | Stage::Columns | Stage::Final => None,
+            Stage::Profile | Stage::Columns | Stage::Final | Stage::Job => None,
         };
         let names: Vec<&str> = self.cut_stages.iter().filter_map(name).collect();
         let limit = build.limit().filter(|_| !names.is_empty())?;

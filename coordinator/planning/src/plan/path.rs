@@ -76,7 +76,8 @@ pub(super) fn weigh(build: &Build, tasks: &mut [Planned], ahead: f64) {
             | Stage::Compared
             | Stage::Baseline
             | Stage::Confirm
-            | Stage::Final => waiting.unwrap_or(0.0),
+            | Stage::Final
+            | Stage::Job => waiting.unwrap_or(0.0),
         };
         planned.path = cost + follows;
         if planned.stage == Stage::Compared {

@@ -368,7 +368,9 @@ impl Prices {
             Task::Model(_) if work.epochs > 0.0 => {
                 (Activity::Inference, None, work.epochs * self.epoch(build))
             }
-            Task::Model(_) | Task::Convert(_) => (Activity::Other, None, 0.0),
+            Task::Model(_) | Task::Convert(_) | Task::Prediction(_) | Task::Conversion(_) => {
+                (Activity::Other, None, 0.0)
+            }
         };
         let avif = avif(build, work);
         let activity = if avif > seconds { Activity::Avif } else { activity };

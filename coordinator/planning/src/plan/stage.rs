@@ -25,6 +25,8 @@ pub enum Stage {
     Confirm,
     /// Trains nets in full, for deployment.
     Final,
+    /// The present step of a prediction or of a conversion. No search has it.
+    Job,
 }
 
 impl Stage {
@@ -39,7 +41,8 @@ impl Stage {
             | Stage::Chain
             | Stage::Compared
             | Stage::Baseline
-            | Stage::Final => false,
+            | Stage::Final
+            | Stage::Job => false,
         }
     }
 }

@@ -1,6 +1,5 @@
-//! What `imgcalc predict` needs of a spec, which it does not have: the model's set-up, its students, and a build for its tasks.
+//! What `imgcalc predict` needs of a spec, which it does not have: the model's set-up and its students.
 
-use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{Format, Quantisation};
 use imgcalc_shared::model::ModelFacts;
@@ -9,11 +8,10 @@ use imgcalc_shared::training::InputShape;
 
 use super::faster::{FLOPS, FasterFacts, FasterSpec};
 use super::resolve::model::setup;
-use super::{Spec, Surroundings, testing};
-use crate::build::Build;
-use crate::confirm::faster::Student;
-use crate::confirm::faster::recipe::FACTOR;
+use super::testing;
 use crate::confirm::model::{DEAD_ZONE, ModelSetup};
+use crate::students::Student;
+use crate::students::recipe::FACTOR;
 
 /// A model that takes fewer seconds for an image gets a smaller student, and no pretrained one.
 pub const LIGHT_SECONDS: f64 = 0.015;
@@ -87,22 +85,4 @@ pub fn students(
     chosen.extend(fitting.map(|(_, own)| own));
     let keep = chosen.iter().map(|own| own.keep).max().unwrap_or(1);
     Ok((chosen, whole.prefix(keep).unwrap_or(whole)))
-}
-
-impl Build {
-    /// Has no work but the rounds of the table that is kept at this URL. Workers that are bound to `base` take them.
-    pub fn of_table(url: &str, base: &str) -> Result<Build, String> {
-        let spec = Spec::parse("name = 'predict'\nbase = 'none'\ndataset = 'none'")
-            .map_err(|why| why.to_string())?;
-        let mut surroundings = Surroundings {
-            base: base.into(),
-            ..testing::surroundings(32)
-        };
-        surroundings.dataset.digest = Digest::of(url.as_bytes());
-        Ok(Build {
-            table: Some(url.into()),
-            confirm: None,
-            ..spec.resolve(&surroundings).map_err(|why| why.to_string())?
-        })
-    }
 }

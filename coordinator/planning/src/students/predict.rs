@@ -18,16 +18,17 @@ mod tests;
 pub use audit::alarm;
 pub use proof::Proof;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::predict::{Gate, Round, Sampling, Spent, Stage};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::confirm::faster::Student;
 use crate::confirm::model::ModelSetup;
-use crate::confirm::recall::Suspect;
+use crate::confirm::recall::{Recalls, Suspect};
+use crate::students::Student;
 use courses::Taught;
 
 /// The shares of the images in the timed sample, in the first lessons and in each round of unsure ones, with the least and most images.
@@ -55,13 +56,22 @@ const TRAININGS_MAX: usize = 3;
 const SEARCH_BUDGET: f64 = 0.02;
 /// A proof's sample grows only while the student takes at most this share of that time on it.
 const PROOF_BUDGET: f64 = 0.06;
+/// Maximum number of images in one search for unsure ones. The student's validation cannot set the threshold for a smaller share.
+const SEARCHED_MAX: f64 = 120_000.0;
+/// A proof's first sample stops growing with the source once it may hold this number of changes, which uses nine tenths of the limit, or
+/// once it has this number of images.
+const FIRST_SAMPLE_CHANGES: f64 = 400.0;
+const FIRST_SAMPLE_IMAGES: f64 = 100_000.0;
+/// Maximum number of images in all samples of a proof. Their guesses pass through the ledger.
+const PROOF_IMAGES_MAX: u64 = 250_000;
 /// A cascade must take at most this share of the model's time.
 const WORTHWHILE: f64 = 0.9;
 
 struct Sample(f64, u64, u64);
 
 /// What the user allows.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Limits {
     /// The share of the answers that may change.
     pub lose: f64,
@@ -111,9 +121,23 @@ impl Sample {
 }
 
 impl Limits {
-    /// See [`Round::limits`].
+    /// See [`Round::limits`]. Limits that mean the same have the digest of their shortest spelling. Tables store it.
     pub fn digest(&self) -> Digest {
-        Digest::of_value(self)
+        // `0.7%` and `0.007` differ in their last bit.
+        let as_percent = |share: f64| (share * 1e12).round() / 1e10 / 100.0;
+        let protect = self
+            .protect
+            .clone()
+            .map(|classes| Vec::from_iter(BTreeSet::from_iter(classes)));
+        let recall = protect.as_ref().and_then(|classes| {
+            let default = as_percent(Recalls::new(self.lose, classes, None).adjustable());
+            self.recall.map(as_percent).filter(|recall| *recall != default)
+        });
+        Digest::of_value(&Limits {
+            lose: as_percent(self.lose),
+            protect,
+            recall,
+        })
     }
 }
 
@@ -140,6 +164,12 @@ impl<'a> Job<'a> {
                 "students and their proof need at least {} images without an answer, and there are {}",
                 2 * least,
                 self.open
+            ));
+        }
+        if self.proof_images() > PROOF_IMAGES_MAX {
+            return self.by_model(&format!(
+                "a proof of that --lose needs {} images, and at most {PROOF_IMAGES_MAX} are drawn",
+                self.proof_images()
             ));
         }
         let has_trained = self.current().any(|round| matches!(round.stage, Stage::Learn(_)));
@@ -182,29 +212,30 @@ impl<'a> Job<'a> {
     /// That of each round in which a student has answered under these limits.
     pub fn proofs(&self) -> Vec<Proof> {
         self.proved_runs()
-            .map(|(_, proof)| proof)
+            .filter_map(|run| Proof::of(self, run))
             .filter(|proof| !proof.is_refuted)
             .collect()
     }
 
     /// The rounds whose students' rows must not stay, because the proof that version 0.4.0 made for them was wrong.
     pub fn refuted_rounds(&self) -> Vec<usize> {
-        let refuted = self.proved_runs().filter(|(_, proof)| proof.is_refuted);
-        refuted.flat_map(|(run, _)| run).collect()
+        let is_released =
+            |round: &Round| matches!(&round.stage, Stage::Cascade(gate) if gate.sampling.is_none());
+        self.proved_runs()
+            .filter(|run| self.rounds[run.clone()].iter().any(is_released))
+            .filter(|run| Proof::of(self, run.clone()).is_some_and(|proof| proof.is_refuted))
+            .flatten()
+            .collect()
     }
 
     /// Each run of rounds with the same files in which a student has answered under these limits.
-    fn proved_runs(&self) -> impl Iterator<Item = (Range<usize>, Proof)> {
-        let runs = self
-            .rounds
-            .chunk_by(|one, next| (one.limits, one.listing) == (next.limits, next.listing));
+    fn proved_runs(&self) -> impl Iterator<Item = Range<usize>> {
+        let runs = self.rounds.chunk_by(Round::shares_proof_with);
         let mut end = 0;
         runs.filter_map(move |run| {
             end += run.len();
             let has_student = run.iter().any(|round| matches!(round.stage, Stage::Cascade(_)));
-            let places = (has_student && run[0].limits == Some(self.limits.digest()))
-                .then_some(end - run.len()..end)?;
-            Some((places.clone(), Proof::of(self, places)?))
+            (has_student && run[0].limits == Some(self.limits.digest())).then_some(end - run.len()..end)
         })
     }
 
@@ -265,6 +296,7 @@ impl<'a> Job<'a> {
     fn proof_images(&self) -> u64 {
         let lose = self.limits.lose;
         let best = 1.3 * libm::cbrt((0.1 * self.open as f64).powi(2) / lose);
+        let best = best.min(FIRST_SAMPLE_CHANGES / lose).min(FIRST_SAMPLE_IMAGES);
         best.max(8.0 / lose).max(100.0) as u64
     }
 
@@ -385,7 +417,9 @@ impl<'a> Job<'a> {
             && budget >= SECONDS_MIN
             && budget + SEARCH_BUDGET * plain <= room
         {
-            let searched = (SEARCH_BUDGET * plain / best.student_seconds).min(open);
+            let searched = (SEARCH_BUDGET * plain / best.student_seconds)
+                .min(open)
+                .min(SEARCHED_MAX);
             let share = (wanted as f64 / searched).min(best.model_share);
             return Next {
                 stage: Stage::TeachUnsure(self.format, best.gate_for(share)),
@@ -412,9 +446,10 @@ impl<'a> Job<'a> {
     fn after(&self, proof: Proof) -> Next {
         let seconds = |model_share: f64| proof.student_seconds + model_share * self.model_seconds();
         let pays = |model_share: f64| seconds(model_share) <= WORTHWHILE * self.model_seconds();
+        let room = PROOF_IMAGES_MAX.saturating_sub(proof.images);
         let can_draw = |more: u64| {
             let spent = (proof.images + more) as f64 * proof.student_seconds;
-            2 * more <= self.open && spent <= PROOF_BUDGET * self.plain_seconds()
+            more <= room && 2 * more <= self.open && spent <= PROOF_BUDGET * self.plain_seconds()
         };
         let needs = &proof.needs;
         if let Some(rare) = needs.lacking.as_ref().filter(|_| proof.images > 0) {
@@ -430,8 +465,11 @@ impl<'a> Job<'a> {
             }
         }
         if pays(needs.repair.map_or(proof.model_share, |(_, hoped)| hoped)) {
-            if needs.has_unchecked_class {
-                return self.sample(proof.further(false), proof.images.min(self.open.div_ceil(4)));
+            if needs.has_unchecked_class && room > 0 {
+                return self.sample(
+                    proof.further(false),
+                    proof.images.min(self.open.div_ceil(4)).min(room),
+                );
             }
             if let Some((more, _)) = needs.repair.filter(|(more, _)| can_draw(*more)) {
                 return self.sample(proof.further(true), more);

@@ -160,7 +160,7 @@ impl Group {
     }
 
     fn stored(&self) -> &Build {
-        &self.core.state.builds()[&self.id].build
+        self.core.state.search(&self.id).unwrap()
     }
 
     /// Asks for a confirmation of only the sparsest format.

@@ -2,6 +2,7 @@
 
 use super::{Account, BuildPhase, BuildState, State, refused};
 use crate::ledger::{Effect, Ending, Wanted};
+use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::budget::CutScope;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::confirm::Confirm;
@@ -45,7 +46,7 @@ impl State {
             ..build.clone()
         };
         let fresh = BuildState {
-            build: bare,
+            build: AnyBuild::Search(Box::new(bare)),
             phase: BuildPhase::Running,
             submitted_at_ms: at_ms,
             resubmitted_at_ms: None,
@@ -65,9 +66,11 @@ impl State {
             state.phase = BuildPhase::Running;
         }
         state.priority = priority;
-        // The data may have moved: the base is not part of a build's identity.
-        state.build.base = build.base.clone();
-        state.build.is_pinned = build.is_pinned;
+        if let AnyBuild::Search(stored) = &mut state.build {
+            // The data may have moved: the base is not part of a build's identity.
+            stored.base = build.base.clone();
+            stored.is_pinned = build.is_pinned;
+        }
         Effect::Submitted { build: id, known }
     }
 
@@ -96,10 +99,13 @@ impl State {
         let Some(state) = self.builds.get_mut(id) else {
             return refused(format!("there is no build {id}"));
         };
+        let AnyBuild::Search(build) = &mut state.build else {
+            return state.raise_job_budget(id, &amendment, known);
+        };
         let draws_on_budget = amendment.draws_on_budget();
         let may_lift_refusal = match amendment {
             Amendment::Grant(_) => true,
-            Amendment::Confirm(_) => state.build.cutoff_of(CutScope::Everything).is_some(),
+            Amendment::Confirm(_) => build.cutoff_of(CutScope::Everything).is_some(),
             _ => false,
         };
         match &state.phase {
@@ -115,7 +121,7 @@ impl State {
             BuildPhase::Running | BuildPhase::Paused | BuildPhase::Ended { .. } => {}
         }
         if !known {
-            state.build.amendments.push(amendment);
+            build.amendments.push(amendment);
         }
         // A paused build stays paused and has more to do when it is resumed.
         if !known && matches!(state.phase, BuildPhase::Ended { .. }) {

@@ -11,12 +11,12 @@ impl State {
     /// If an invariant is violated.
     pub fn check(&self) {
         let mut tokens = BTreeSet::new();
-        for state in self.builds.values() {
+        for (_, build) in self.searches() {
             let mut bare = Build {
                 amendments: Vec::new(),
-                ..state.build.clone()
+                ..build.clone()
             };
-            for amendment in &state.build.amendments {
+            for amendment in &build.amendments {
                 assert_eq!(bare.unfit(amendment), None, "an amendment fits its build");
                 assert!(
                     bare.amend(amendment),

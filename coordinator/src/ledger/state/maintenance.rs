@@ -2,6 +2,7 @@
 
 use super::{State, TaskState, refused};
 use crate::ledger::Effect;
+use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::versions::Raise;
 use imgcalc_shared::task::TaskId;
@@ -44,7 +45,7 @@ impl State {
         let Some(state) = self.builds.get_mut(id) else {
             return refused(format!("there is no build {id}"));
         };
-        state.build.versions.raise(raise.clone());
+        state.build.versions_mut().raise(raise.clone());
         Effect::Directed { build: id.clone() }
     }
 
@@ -67,9 +68,12 @@ impl State {
     }
 
     pub(super) fn relocate(&mut self, from: &str, to: &str) -> Effect {
-        let builds = self.builds.values_mut().map(|state| &mut state.build);
-        for build in builds.filter(|build| build.base == from) {
-            build.base = to.into();
+        for state in self.builds.values_mut() {
+            if let AnyBuild::Search(build) = &mut state.build
+                && build.base == from
+            {
+                build.base = to.into();
+            }
         }
         Effect::Changed
     }

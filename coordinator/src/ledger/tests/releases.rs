@@ -78,16 +78,19 @@ fn a_build_that_is_submitted_again_becomes_the_latest_and_gets_its_own_limit_bac
         decision: Some(Decision::Submit { build: build.id() }),
     });
     assert_eq!(
-        state.builds()[&build.id()].build.confirmation().unwrap().lose,
+        state.search(&build.id()).unwrap().confirmation().unwrap().lose,
         0.4
     );
 
     for own in [&build, &other, &build] {
         state.apply(&submit(own));
         let (id, latest) = state.builds_as_asked().pop().unwrap();
-        assert_eq!((id, latest.build.confirmation()), (&own.id(), Some(&asked)));
+        assert_eq!(
+            (id, latest.build.search().unwrap().confirmation()),
+            (&own.id(), Some(&asked))
+        );
     }
-    assert_eq!(state.builds()[&build.id()].build.amendments.len(), 2);
+    assert_eq!(state.search(&build.id()).unwrap().amendments.len(), 2);
 }
 
 #[test]

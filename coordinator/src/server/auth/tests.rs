@@ -2,7 +2,7 @@ use super::*;
 use std::collections::BTreeMap;
 
 /// Every method of the protocol with its intended callers, written by hand.
-const CALLERS: [(&str, &[Role]); 25] = [
+const CALLERS: [(&str, &[Role]); 27] = [
     ("Workers/Register", &[Role::Worker]),
     ("Workers/Lease", &[Role::Worker]),
     ("Workers/Progress", &[Role::Worker]),
@@ -10,6 +10,8 @@ const CALLERS: [(&str, &[Role]); 25] = [
     ("Workers/Fail", &[Role::Worker]),
     ("Workers/Leave", &[Role::Worker]),
     ("Builds/Submit", &[Role::Client]),
+    ("Builds/SubmitJob", &[Role::Client]),
+    ("Builds/GetJob", &[Role::Client]),
     ("Builds/Direct", &[Role::Client]),
     ("Builds/Amend", &[Role::Client]),
     ("Builds/Retry", &[Role::Client]),

@@ -17,7 +17,7 @@ impl Oracle {
         let raises = state
             .builds()
             .values()
-            .map(|state| state.build.versions.raises.len());
+            .map(|state| state.build.versions().raises.len());
         self.raises = self.raises.max(raises.sum());
         for (task, record) in state.tasks() {
             self.given_up |= record.is_quarantined();
@@ -78,7 +78,7 @@ impl Oracle {
                 Fact::Build(id) => state.builds().contains_key(id),
                 Fact::Amendment(id, amendment) => {
                     let build = state.builds().get(id);
-                    build.is_some_and(|build| !build.build.clone().amend(amendment))
+                    build.is_some_and(|build| build.build.covers(amendment))
                 }
                 Fact::Result(id, _) => state.outcome(id).is_some(),
             };
@@ -175,11 +175,11 @@ impl World {
         let node = self.peers[&members[0]].node.as_ref().expect("checked above");
         let state = node.state();
         assert_eq!(state.format(), FORMAT, "every peer reads the latest format");
-        for (id, build) in state.builds() {
+        for (id, build) in state.searches() {
             // The ledger may hold quarantined tasks outside any plan. A training may have replaced a quarantined
             // one and then been quarantined too. Once the first one succeeds, the second is in no
             // plan, so it cannot be retried.
-            let plan = plan(&build.build, state);
+            let plan = plan(build, state);
             let given_up = |planned: &&Planned| planned.status == Readiness::Quarantined;
             let given_up = plan.tasks.iter().find(given_up);
             assert!(
@@ -188,10 +188,9 @@ impl World {
             );
         }
         if self.has_two_releases() {
-            let builds = state.builds().iter();
-            return builds.for_each(|(id, build)| {
-                builds::check_upgraded(state, id, &build.build, self.oracle.given_up)
-            });
+            let builds = state.searches();
+            return builds
+                .for_each(|(id, build)| builds::check_upgraded(state, id, build, self.oracle.given_up));
         }
         let submitted: BTreeSet<BuildId> = self.builds_of_persons().map(|build| build.id()).collect();
         for (build, undisturbed) in builds::chains().iter().chain(builds::that_search()) {

@@ -1,7 +1,8 @@
 //! A build as the page shows it. For long lists, only the best rows are sent, because a search can have thousands of trials.
 
-use super::gateway::{Found, Seen};
+use super::gateway::{AnySeen, Seen};
 use super::reply::{Answer, fields, json};
+use imgcalc_client::job_status::JobStatus;
 use imgcalc_client::lead::{Summary, faster};
 use imgcalc_client::names::Names;
 use imgcalc_client::progress;
@@ -112,7 +113,24 @@ struct Row {
     fields: Map<String, Value>,
 }
 
-pub(super) async fn get(Found(seen): Found) -> Answer {
+#[derive(Serialize)]
+struct JobBrief<'a> {
+    #[serde(flatten)]
+    status: &'a JobStatus,
+    /// Labelled lines, as in `imgcalc status`.
+    facts: Vec<(&'static str, String)>,
+}
+
+pub(super) async fn get(seen: AnySeen) -> Answer {
+    let seen = match seen {
+        AnySeen::Search(seen) => seen,
+        AnySeen::Job(status) => {
+            return json(JobBrief {
+                status: &status,
+                facts: status.facts(),
+            });
+        }
+    };
     let written = || to_raw_value(&brief(&seen)).expect("all keys are strings");
     json(seen.brief.get_or_init(written))
 }

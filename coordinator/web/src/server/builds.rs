@@ -1,6 +1,6 @@
 //! Read-only requests: builds and their formats, tasks, images and logs. Field names are the same as with `--json`.
 
-use super::gateway::{Found, Gateway, Seen};
+use super::gateway::{AnySeen, Found, Gateway, Seen};
 use super::reply::{Answer, fields, json};
 use super::{brief, ranked, tasks, trainings, work};
 use anyhow::anyhow;
@@ -69,7 +69,11 @@ async fn overview(State(gateway): State<Arc<Gateway>>) -> Answer {
 }
 
 /// Progress and results of a build. Its tasks and formats are separate, because there can be many.
-async fn build(Found(seen): Found) -> Answer {
+async fn build(seen: AnySeen) -> Answer {
+    let seen = match seen {
+        AnySeen::Search(seen) => seen,
+        AnySeen::Job(status) => return json(&*status),
+    };
     let Seen {
         view, plan, answer, ..
     } = &*seen;
@@ -157,8 +161,8 @@ struct Log<'a> {
     lines: &'a [&'a String],
 }
 
-async fn log(State(gateway): State<Arc<Gateway>>, Found(seen): Found, Query(wanted): Query<Lines>) -> Answer {
-    let lines = gateway.log(&seen.view.id).await?;
+async fn log(State(gateway): State<Arc<Gateway>>, seen: AnySeen, Query(wanted): Query<Lines>) -> Answer {
+    let lines = gateway.log(seen.id()).await?;
     let text = wanted.text.to_lowercase();
     let suits = |line: &&String| text.is_empty() || line.to_lowercase().contains(&text);
     let found: Vec<&String> = lines.iter().filter(suits).collect();

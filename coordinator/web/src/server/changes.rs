@@ -178,7 +178,7 @@ struct Amended<'a> {
 }
 
 async fn request(gateway: &Gateway, build: &str, amendment: &Amendment) -> Answer {
-    let build = gateway.source().await?.find(Some(build)).await?;
+    let build = gateway.source().await?.find_any(Some(build)).await?.id;
     let request = AmendRequest {
         build: build.to_string(),
         amendment_json: to_wire(amendment),

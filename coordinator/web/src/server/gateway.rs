@@ -6,9 +6,11 @@ use super::tasks::{self, Keys};
 use axum::extract::{FromRequestParts, Path};
 use axum::http::header;
 use axum::http::request::Parts;
+use imgcalc_client::job_status::JobStatus;
+use imgcalc_client::listed::{self, ListedBuild, not_a_search};
 use imgcalc_client::logs;
 use imgcalc_client::missing_worker::waits_for;
-use imgcalc_client::source::{Source, find_among};
+use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::{Attempt, BuildPhase};
 use imgcalc_coordinator::view::{BuildSummary, BuildView, Overview, TaskAttempts, WorkerView};
@@ -31,7 +33,7 @@ pub(super) struct Gateway {
     pub(super) target: Target,
     client: Mutex<Option<LeaderClient>>,
     overview: Mutex<Arc<Latest<Ledger>>>,
-    builds: Mutex<BTreeMap<String, Arc<Latest<Seen>>>>,
+    builds: Mutex<BTreeMap<String, Arc<Latest<AnySeen>>>>,
     logs: Mutex<BTreeMap<BuildId, Arc<Latest<Vec<String>>>>>,
     /// The dataset whose images were last shown.
     gallery: Mutex<Option<Arc<Gallery>>>,
@@ -44,7 +46,31 @@ pub(super) struct Ledger {
     pub(super) coordinator: bool,
 }
 
-/// A build and the data derived from it.
+/// A build of any kind.
+#[derive(Clone)]
+pub(super) enum AnySeen {
+    Search(Arc<Seen>),
+    Job(Arc<JobStatus>),
+}
+
+impl AnySeen {
+    pub(super) fn id(&self) -> &BuildId {
+        match self {
+            AnySeen::Search(seen) => &seen.view.id,
+            AnySeen::Job(status) => &status.build,
+        }
+    }
+
+    /// Refuses a job.
+    fn search(&self) -> anyhow::Result<Arc<Seen>> {
+        match self {
+            AnySeen::Search(seen) => Ok(seen.clone()),
+            AnySeen::Job(status) => Err(not_a_search(&status.build, status.kind)),
+        }
+    }
+}
+
+/// A search and the data derived from it.
 pub(super) struct Seen {
     pub(super) view: BuildView,
     pub(super) plan: Plan,
@@ -136,32 +162,45 @@ impl Gateway {
         latest.get(false, read).await
     }
 
-    /// The build that `build` refers to, as described in [`Source::find`]. A running build may be out of date by up to
-    /// [`PAUSE_MAX`], or with `old_will_do` by [`Seen::pause`].
+    /// Like [`Gateway::any_build`], for a search.
     pub(super) async fn build(self: &Arc<Self>, build: &str, old_will_do: bool) -> anyhow::Result<Arc<Seen>> {
+        self.any_build(build, old_will_do).await?.search()
+    }
+
+    /// The build that `build` refers to, as described in [`listed::find`]. A running build may be out of date by up to
+    /// [`PAUSE_MAX`], or with `old_will_do` by [`Seen::pause`].
+    async fn any_build(self: &Arc<Self>, build: &str, old_will_do: bool) -> anyhow::Result<AnySeen> {
         let will_do = move |seen: &Arc<Seen>| {
             old_will_do || seen.view.phase != BuildPhase::Running || seen.age() < PAUSE_MAX
         };
         let (gateway, name) = (self.clone(), build.to_string());
-        let read = async move |before: Option<_>| gateway.read(&name, before.filter(will_do)).await;
+        let read = async move |before: Option<Arc<AnySeen>>| {
+            let before = before.and_then(|before| before.search().ok()).filter(will_do);
+            gateway.read(&name, before).await.map(Arc::new)
+        };
         let seen = latest(&self.builds, build.to_string())
             .get(old_will_do, read)
             .await?;
-        match will_do(&seen) {
-            true => Ok(seen),
+        match &*seen {
             // A page has just accepted this old state.
-            false => self.read(build, None).await,
+            AnySeen::Search(search) if !will_do(search) => self.read(build, None).await,
+            seen => Ok(seen.clone()),
         }
     }
 
-    async fn read(&self, build: &str, before: Option<Arc<Seen>>) -> anyhow::Result<Arc<Seen>> {
+    async fn read(&self, build: &str, before: Option<Arc<Seen>>) -> anyhow::Result<AnySeen> {
         let mut source = self.source().await?;
         let overview = source.overview().await?;
-        let ids: Vec<_> = overview.builds.iter().map(|build| build.id.clone()).collect();
-        let id = find_among(&ids, Some(build))?;
+        let builds = Vec::from_iter(overview.builds.iter().map(ListedBuild::from));
+        let ListedBuild { id, job, .. } = listed::find(&builds, Some(build))?.clone();
         let summary = overview.builds.iter().find(|summary| summary.id == id).cloned();
         let coordinator = matches!(source, Source::Running(_));
         let group_warning = source.group_warning().await;
+        if job.is_some() {
+            let mut status = JobStatus::new(&source.job_view(&id, false).await?, coordinator);
+            status.group_warning = group_warning;
+            return Ok(AnySeen::Job(Arc::new(status)));
+        }
         let will_do = |seen: &Arc<Seen>| {
             let view = &seen.view;
             let is_current = match view.phase {
@@ -180,7 +219,7 @@ impl Gateway {
                 && seen.group_warning == group_warning
         };
         if let Some(seen) = before.filter(will_do) {
-            return Ok(seen);
+            return Ok(AnySeen::Search(seen));
         }
         let view = source.view(&id).await?;
         // This takes seconds for a long search.
@@ -190,7 +229,7 @@ impl Gateway {
             (plan, answer, tasks::keys(&view))
         });
         let waits = waits(&view, &plan, &overview).filter(|_| coordinator);
-        Ok(Arc::new(Seen {
+        Ok(AnySeen::Search(Arc::new(Seen {
             view,
             plan,
             answer,
@@ -202,7 +241,7 @@ impl Gateway {
             workers: overview.workers,
             summary,
             read_at: Instant::now(),
-        }))
+        })))
     }
 
     /// All lines of the log of a build, in chronological order.
@@ -236,13 +275,23 @@ impl Gateway {
     }
 }
 
-/// The build named in the request path.
+/// The search named in the request path.
 pub(super) struct Found(pub(super) Arc<Seen>);
 
 impl FromRequestParts<Arc<Gateway>> for Found {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Arc<Gateway>) -> Result<Found, Problem> {
+        Ok(Found(
+            AnySeen::from_request_parts(parts, gateway).await?.search()?,
+        ))
+    }
+}
+
+impl FromRequestParts<Arc<Gateway>> for AnySeen {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Arc<Gateway>) -> Result<AnySeen, Problem> {
         #[derive(Deserialize)]
         struct Named {
             build: String,
@@ -251,7 +300,7 @@ impl FromRequestParts<Arc<Gateway>> for Found {
         // The page sends this, because it will soon ask again. Programs wait for current data.
         let asked = parts.headers.get(header::CACHE_CONTROL);
         let old_will_do = asked.is_some_and(|asked| asked.as_bytes().starts_with(b"max-stale"));
-        Ok(Found(gateway.build(&build, old_will_do).await?))
+        Ok(gateway.any_build(&build, old_will_do).await?)
     }
 }
 

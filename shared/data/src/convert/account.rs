@@ -7,7 +7,7 @@ use super::receipt::{Loss, Others, Receipt};
 use crate::sources::note::note;
 use crate::sources::scan::{CAPTURES, REPLACED};
 use imgcalc_shared::dataset::{Note, Skipped};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Maximum number of files that are named for each kind of loss.
@@ -15,7 +15,7 @@ const EXAMPLES_MAX: usize = 20;
 pub(super) const KEEPS_THE_OLD: &str = "the dataset has another image or other labels under its name, and keeps those; rename the file, or convert to another --name";
 
 /// The field names are part of the public interface.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Account {
     /// All files of the source, with those in its archives: the sum of the converted, the others and the missing.
     pub files: u64,

@@ -3,6 +3,8 @@
 //! ```text
 //! PREFIX.scaled                 only if columns have the values that students get of JPEG files
 //! PREFIX.missing                for columns, how many files the latest run has left out
+//! PREFIX.request-DIGEST         what a user has asked workers for
+//! PREFIX.summary                the summary of the latest run on workers
 //! PREFIX.3.receipts             what has become of a round's files, packed with Zstandard
 //! PREFIX.3/                     the listing, notes, pieces and the checksum of their codebook, until the round has ended
 //! ```
@@ -17,7 +19,7 @@ use crate::{Base, dataset};
 use anyhow::ensure;
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::task::{ConvertStep, Storage};
+use imgcalc_shared::task::{ConvertStep, Portion, Storage};
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -25,6 +27,9 @@ use std::collections::BTreeSet;
 const AMONG_FILES: &str = ".imgcalc";
 const UNFINISHED: &str = "unfinished";
 pub(super) const SCALED: &str = ".scaled";
+pub(super) const REQUEST: &str = ".request-";
+/// The number of keys that a store lists in one request.
+const KEYS_PER_LISTING: usize = 1000;
 /// The folders of a round into which workers write.
 pub(super) const FOLDERS: [&str; 4] = ["read", "mix", "pieces", UNFINISHED];
 
@@ -142,7 +147,12 @@ impl State {
                 "{url} holds no such conversion; give the --out, --as and --name of the run that made it"
             );
             let is_free = if are_files {
-                self.out.list("")?.is_empty()
+                // A request claims nothing, because its source may turn out to be the wrong one.
+                let requests = format!("{AMONG_FILES}{REQUEST}");
+                self.out
+                    .list("")?
+                    .iter()
+                    .all(|(key, _)| key.starts_with(&requests))
             } else {
                 dataset::name_now(&self.out, name)?.is_none()
             };
@@ -192,6 +202,26 @@ impl State {
             store(&self.out, &self.key(".plan"), &own)?;
         }
         Ok(self.plan()?.unwrap_or(own))
+    }
+
+    /// The units of a portion that have no note. With many portions, looking each up takes fewer requests than listing all.
+    pub(super) fn open_units(
+        &self,
+        step: ConvertStep,
+        portion: Portion,
+        all: usize,
+    ) -> anyhow::Result<Vec<usize>> {
+        if (portion.count.get() as usize) < KEYS_PER_LISTING {
+            let noted = self.noted(step)?;
+            return Ok(portion.of(all).filter(|unit| !noted.contains(unit)).collect());
+        }
+        let mut open = Vec::new();
+        for unit in portion.of(all) {
+            if !self.out.exists(&self.note_key(step, unit))? {
+                open.push(unit);
+            }
+        }
+        Ok(open)
     }
 
     /// All units together, and the piece of each.

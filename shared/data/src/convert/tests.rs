@@ -1,12 +1,14 @@
 mod accounts;
 mod labels;
+mod steps;
 
-use super::{Account, Conversion, Recipe, Request, Summary, verify};
+use super::{Account, Conversion, Recipe, Request, Run, Summary, verify};
 use crate::Base;
 use crate::import::{Options, import};
 use image::{DynamicImage, ImageFormat, RgbImage};
+use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::task::{Portion, Storage};
+use imgcalc_shared::task::{ConversionOutcome, ConversionStep, Portion, Storage};
 use std::io::Cursor;
 use std::path::{Path, PathBuf};
 
@@ -54,15 +56,40 @@ fn request_like(
 
 /// What `imgcalc convert` does.
 pub(crate) fn run(out: &Base, request: &Request) -> anyhow::Result<Summary> {
-    let mut conversion = Conversion::open(out.clone(), request.clone(), &())?;
-    loop {
-        for &step in conversion.steps() {
-            conversion.work(step, Portion::WHOLE, &())?;
+    let mut run = Run::local(out.clone(), request.clone(), "build")?;
+    let summary = all_steps(&[Portion::WHOLE], |step| run.prepare(&step, &())?.execute(&()))?;
+    run.summary(&summary)
+}
+
+/// Calls `execute` with the steps of a run in their order, and returns the summary.
+fn all_steps(
+    portions: &[Portion],
+    mut execute: impl FnMut(ConversionStep) -> anyhow::Result<ConversionOutcome>,
+) -> anyhow::Result<ObjectRef> {
+    let mut rounds = Vec::new();
+    while let ConversionOutcome::Planned(planned) = execute(ConversionStep::Plan {
+        turn: rounds.len() as u32,
+    })? && planned.units > 0
+    {
+        let round = planned.round;
+        for &portion in portions {
+            execute(ConversionStep::Read { round, portion })?;
         }
-        conversion.finish()?;
-        if !conversion.go_on()? {
-            return conversion.close(&());
+        if planned.is_mixed {
+            execute(ConversionStep::Count { round })?;
+            for &portion in portions {
+                execute(ConversionStep::Mix { round, portion })?;
+            }
         }
+        execute(ConversionStep::End { round })?;
+        rounds.push(round);
+        if !planned.is_resumed {
+            break;
+        }
+    }
+    match execute(ConversionStep::Close { rounds })? {
+        ConversionOutcome::Closed { summary, .. } => Ok(summary),
+        other => panic!("{other:?}"),
     }
 }
 

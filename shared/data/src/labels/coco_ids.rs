@@ -5,15 +5,16 @@
 use super::index::{Index, Match, Scope};
 use super::table::without_nan;
 use crate::files::local_files;
-use crate::sources::names::{components, folded, joined};
+use crate::sources::blob::{Blob, Place};
+use crate::sources::names::{components, folded, joined, last, without_extension, without_zero_fraction};
 use crate::sources::note::shown;
 use crate::sources::scan::Entry;
 use crate::sources::text;
 use anyhow::{Context, bail, ensure};
 use imgcalc_shared::model::outputs_of;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::Path;
 
 const FILE_BYTES_MAX: u64 = 2 << 30;
@@ -27,7 +28,7 @@ pub(crate) struct Annotations {
     annotations: Vec<Annotation>,
 }
 
-#[derive(Clone, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Image {
     pub(crate) id: Value,
     file_name: Option<String>,
@@ -50,6 +51,65 @@ struct Category {
 struct Annotation {
     #[serde(default)]
     category_id: Value,
+}
+
+/// The files of a source that can matter to [`Annotations::images_of`], so that not all names need to be in memory.
+#[derive(Default)]
+pub(crate) struct RelevantFiles {
+    /// The file names in the annotations, folded and without leading zeros.
+    wanted_names: HashSet<String>,
+    /// The folders in the annotations that no kept file is in. It matters whether the source has them.
+    wanted_folders: HashSet<String>,
+    kept: BTreeSet<String>,
+}
+
+impl RelevantFiles {
+    pub(crate) fn new(annotations: &Annotations) -> RelevantFiles {
+        let mut files = RelevantFiles::default();
+        for image in &annotations.images {
+            let plain = folded(&imgcalc_program::printable(
+                without_zero_fraction(image.name()).replace('\\', "/"),
+            ));
+            let decoded = folded(&percent_encoding::percent_decode_str(&plain).decode_utf8_lossy());
+            for path in [folded(image.name()), plain, decoded] {
+                let mut names = components(&path);
+                files
+                    .wanted_names
+                    .extend(names.pop().map(|name| name.trim_start_matches('0').to_string()));
+                files.wanted_folders.extend(names.pop().map(String::from));
+            }
+        }
+        files
+    }
+
+    pub(crate) fn offer(&mut self, name: &str) {
+        let path = folded(name);
+        let mut is_relevant = [last(&path), without_extension(last(&path))]
+            .iter()
+            .any(|name| self.wanted_names.contains(name.trim_start_matches('0')));
+        for folder in path.rsplit('/').skip(1) {
+            is_relevant |= self.wanted_folders.remove(folder);
+        }
+        // Errors give the first file as an example.
+        if is_relevant || self.kept.is_empty() {
+            self.kept.insert(name.into());
+        }
+    }
+
+    /// Sorted by name.
+    pub(crate) fn into_entries(self) -> Vec<Entry> {
+        let entry = |name| {
+            Entry::new(
+                name,
+                Blob {
+                    place: Place::Unread,
+                    bytes: 0,
+                },
+                0,
+            )
+        };
+        self.kept.into_iter().map(entry).collect()
+    }
 }
 
 impl Image {
@@ -77,6 +137,14 @@ impl Category {
 }
 
 impl Annotations {
+    pub(crate) fn without_classes(images: Vec<Image>) -> Annotations {
+        Annotations {
+            images,
+            categories: Vec::new(),
+            annotations: Vec::new(),
+        }
+    }
+
     pub(crate) fn read(path: &Path) -> anyhow::Result<Annotations> {
         let (text, _) = text::decoded("it", local_files::read(path, FILE_BYTES_MAX)?)?;
         serde_json::from_str(&without_nan(&text))

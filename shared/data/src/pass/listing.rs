@@ -4,8 +4,8 @@ use crate::Base;
 use crate::base::reach;
 use crate::sources::blob::{Blob, Place, Store};
 use crate::sources::scan::{Entry, Scan};
-use anyhow::ensure;
 use imgcalc_shared::dataset::Skipped;
+use imgcalc_shared::task::Failure;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -18,9 +18,9 @@ pub(crate) const WITNESSES: usize = 8;
 /// A file as it was listed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Item {
-    pub(crate) name: String,
-    pub(crate) bytes: u64,
+pub struct Item {
+    pub name: String,
+    pub bytes: u64,
     /// Its time of modification, or a hash of its tag in a store.
     pub(crate) changed: i64,
     /// Where it is, unless its name says that.
@@ -59,6 +59,16 @@ pub(crate) struct Listing {
     links: Vec<Vec<u8>>,
 }
 
+impl Item {
+    /// Its path below the root, or its key in a store.
+    pub(crate) fn path(&self) -> &[u8] {
+        match self.origin.as_deref() {
+            Some(Origin::Path(path)) => path,
+            Some(Origin::Member(_)) | None => self.name.as_bytes(),
+        }
+    }
+}
+
 impl Root {
     /// That of a scan of this source.
     pub(crate) fn of(scan: &Scan, source: &Path) -> Root {
@@ -73,10 +83,7 @@ impl Root {
         if place.starts_with('/') {
             return Ok(Root::Folder(place.into()));
         }
-        Ok(Root::Store(Arc::new(Store {
-            base: Base::open_existing(place)?,
-            outage: Default::default(),
-        })))
+        Ok(Root::Store(Store::new(Base::open_existing(place)?)))
     }
 
     pub(crate) fn place(&self) -> String {
@@ -112,10 +119,7 @@ impl Root {
 
     /// The reverse of [`Root::item`].
     pub(crate) fn entry(&self, item: &Item) -> Entry {
-        let path = match item.origin.as_deref() {
-            Some(Origin::Path(path)) => path,
-            Some(Origin::Member(_)) | None => item.name.as_bytes(),
-        };
+        let path = item.path();
         let place = match self {
             Root::Folder(root) => Place::File(root.join(OsStr::from_bytes(path))),
             Root::Store(store) => Place::Object(store.clone(), String::from_utf8_lossy(path).into()),
@@ -126,6 +130,14 @@ impl Root {
 
     /// Fails unless this process finds one of these files. A disk that is not mounted must not pass for deleted files.
     pub(crate) fn check_sight(&self, witnesses: &[Item]) -> anyhow::Result<()> {
+        // One object that the store fails on must not hide the others.
+        if let Root::Store(store) = self
+            && witnesses
+                .iter()
+                .any(|item| store.base.is_in_sight(&String::from_utf8_lossy(item.path())))
+        {
+            return Ok(());
+        }
         let mut refusal = None;
         for item in witnesses {
             let exists = match self.entry(item).blob.place {
@@ -139,13 +151,15 @@ impl Root {
                 Err(why) => refusal = refusal.or(Some(why)),
             }
         }
-        refusal.map_or(Ok(()), Err)?;
-        ensure!(
-            witnesses.is_empty(),
-            "cannot read the source: this machine does not find its files in {}",
-            self.place()
-        );
-        Ok(())
+        let message = match refusal {
+            Some(why) => why.to_string(),
+            None if witnesses.is_empty() => return Ok(()),
+            None => format!(
+                "cannot read the source: this machine does not find its files in {}",
+                self.place()
+            ),
+        };
+        Err(Failure::storage(message).into())
     }
 }
 
@@ -178,16 +192,17 @@ impl Listing {
 
     /// Fails where a listing by this process would.
     pub(crate) fn into_scan(self) -> anyhow::Result<Scan> {
+        let check_reach = |path: &Path| reach::check(path).map_err(|why| Failure::storage(why.to_string()));
         let root = Root::open(&self.root)?;
         if let Root::Folder(folder) = &root
             && !self.is_file
         {
-            reach::check(folder)?;
+            check_reach(folder)?;
         }
         let witnesses: Vec<Item> = self.files.iter().flatten().take(WITNESSES).cloned().collect();
         root.check_sight(&witnesses)?;
         for link in &self.links {
-            reach::check(OsStr::from_bytes(link).as_ref())?;
+            check_reach(OsStr::from_bytes(link).as_ref())?;
         }
         let [images, texts, containers, other_files, hidden] = self.files.map(|items| {
             items

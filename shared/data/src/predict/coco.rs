@@ -1,17 +1,21 @@
 //! Writes a detector's rows as COCO results (<https://cocodataset.org/#format-results>).
 
-use super::{Images, Table};
-use crate::labels::coco_ids::{Annotations, Image};
+use super::cells::Cells;
+use super::source::{Listed, NameRange, Source};
+use super::write::{RowSource, TableWriter, cell};
+use crate::files::image_file::EXTENSIONS;
+use crate::labels::coco_ids::{Annotations, Image, RelevantFiles};
 use crate::labels::run_lengths::stretched_mask;
-use crate::sources::names::{last, without_extension};
+use crate::sources::names::{ends_in, last, without_extension};
+use crate::{Base, pass};
+use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::detection::{Edges, MASK_SIDE, Mask};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Parts;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::collections::{BTreeMap, HashMap};
+use std::io::Write;
 use std::path::Path;
 
 /// The cell that holds the mask of each object at the image's size, from [`stretched_mask`]. It is not a column.
@@ -25,8 +29,21 @@ const OTHER_FOLDERS: &str =
 const OTHER_SIZES: &str =
     "images whose upright size is not that in --labels, so that their boxes do not fit the annotations";
 
+/// A source of up to so many loose files is compared with the annotations before any model runs.
+const CHECKED_FILES_MAX: usize = 200_000;
+
+/// The user's annotations, as workers get them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CocoLabels {
+    /// The annotated images and the ids of the model's classes, in the table's base.
+    ids: ObjectRef,
+    /// The folder of their file within the source; empty if it is outside.
+    folder: String,
+}
+
 /// The ids that the user's annotations have for the files of a source, and for the classes of a model.
-pub struct CocoIds {
+struct CocoIds {
     images: HashMap<String, Image>,
     classes: Vec<Option<Value>>,
     /// The number of annotated images that the source lacks.
@@ -37,24 +54,65 @@ pub struct CocoIds {
 #[derive(Default)]
 struct Mismatches(BTreeMap<&'static str, (u64, String)>);
 
-impl CocoIds {
-    /// Fails if no image or no class is in the annotations, or if a name could mean several files.
-    pub fn read(path: &Path, images: &Images, classes: &[String]) -> anyhow::Result<CocoIds> {
+impl CocoLabels {
+    /// Fails if no class is in the annotations. For a small source without shards, it also fails if no image is, or if a name
+    /// could mean several files. Otherwise that shows when the results are written.
+    pub fn store(
+        path: &Path,
+        source: &Source,
+        classes: &[String],
+        base: &Base,
+    ) -> anyhow::Result<CocoLabels> {
         let annotations = Annotations::read(path)?;
-        let files: Vec<_> = images.items.iter().map(|item| images.root.entry(item)).collect();
         let path = path.canonicalize().unwrap_or_default();
-        let root = images.root.place();
+        let root = source.root.place();
         let folder = path
             .parent()
-            .and_then(|folder| folder.strip_prefix(&root).ok()?.to_str());
-        let found = annotations.images_of(&files, &root, folder.unwrap_or_default())?;
-        Ok(CocoIds {
-            missing: annotations.images.len() - found.len(),
-            images: found,
-            classes: annotations.ids_of(classes)?,
+            .and_then(|folder| folder.strip_prefix(&root).ok()?.to_str())
+            .unwrap_or_default();
+        let mut files = RelevantFiles::new(&annotations);
+        let mut count = 0;
+        let mut knows_all = true;
+        source.list(&NameRange::default(), &mut |listed| {
+            if let Listed::Image(item) = &listed {
+                files.offer(&item.name);
+            }
+            count += 1;
+            knows_all &= count <= CHECKED_FILES_MAX && !matches!(listed, Listed::Shard(_));
+            Ok(knows_all)
+        })?;
+        let files = files.into_entries();
+        if knows_all && !files.is_empty() {
+            annotations.images_of(&files, &root, folder)?;
+        }
+        let ids = pass::pack(&(&annotations.images, annotations.ids_of(classes)?))?;
+        Ok(CocoLabels {
+            ids: base.put_content("labels", ids)?,
+            folder: folder.into(),
         })
     }
 
+    fn ids(&self, base: &Base, root: &str, rows: RowSource<'_>) -> anyhow::Result<CocoIds> {
+        let (images, classes) = pass::open(base, &self.ids.key, &base.get_verified(&self.ids)?)?;
+        let annotations = Annotations::without_classes(images);
+        let mut files = RelevantFiles::new(&annotations);
+        for cells in rows() {
+            if let Some(name) = image_name(&cells?) {
+                files.offer(name);
+            }
+        }
+        let images = annotations
+            .images_of(&files.into_entries(), root, &self.folder)
+            .map_err(|why| why.context("--labels"))?;
+        Ok(CocoIds {
+            missing: annotations.images.len() - images.len(),
+            images,
+            classes,
+        })
+    }
+}
+
+impl CocoIds {
     fn of_image(&self, name: &str, cells: &Value, mismatches: &mut Mismatches) -> Option<Value> {
         let Some(image) = self.images.get(name) else {
             mismatches.add(UNKNOWN_IMAGES, name);
@@ -94,20 +152,32 @@ impl Mismatches {
     }
 }
 
-impl Table {
-    /// Returns the warnings. Without `ids`, an image's id is the number that its file is named with, if each has its own, and otherwise its name.
-    pub(super) fn write_coco(&self, file: &File, ids: Option<&CocoIds>) -> anyhow::Result<Vec<String>> {
-        let unnumbered = self.without_number();
+impl TableWriter<'_> {
+    /// Returns the warnings. Without labels, an image's id is the number that its file is named with, if each has its own, and otherwise its name.
+    pub(super) fn write_coco(
+        &self,
+        out: &mut impl Write,
+        rows: RowSource<'_>,
+    ) -> anyhow::Result<Vec<String>> {
+        let ids = self
+            .labels
+            .map(|labels| labels.ids(self.base, &self.root.place(), rows))
+            .transpose()?;
+        let ids = ids.as_ref();
+        let unnumbered = if ids.is_none() {
+            first_without_number(rows)?
+        } else {
+            None
+        };
         let are_turned = self
             .package
             .model
             .as_ref()
             .is_some_and(|model| model.rules.parts == Some(Parts::Angle));
         let mut mismatches = Mismatches::default();
-        let mut out = BufWriter::new(file);
         let mut separator = "";
         write!(out, "[")?;
-        for cells in self.sorted() {
+        for cells in rows() {
             let cells = Value::Object(cells?);
             let name = cells["file"].as_str().unwrap_or_default();
             let Some(objects) = cells["objects"].as_array() else {
@@ -137,11 +207,11 @@ impl Table {
                     Size { height, width },
                     are_turned,
                 );
-                write!(out, "{}\n{result}", std::mem::replace(&mut separator, ","))?;
+                writeln!(out, "{}", std::mem::replace(&mut separator, ","))?;
+                serde_json::to_writer(&mut *out, &result)?;
             }
         }
         writeln!(out, "\n]")?;
-        out.flush()?;
         let Some(ids) = ids else {
             let image = unnumbered.map_or("the number in each file's name".into(), |name| {
                 format!("each file's name, because {name} is not named with a number of its own")
@@ -160,13 +230,37 @@ impl Table {
         }
         Ok(warnings)
     }
+}
 
-    /// The first file that is not named with a number of its own.
-    fn without_number(&self) -> Option<&str> {
-        let mut seen = HashSet::new();
-        let mut names = self.images.items.iter().map(|item| &*item.name);
-        names.find(|name| number(name).is_none_or(|id| !seen.insert(id)))
+/// The name of a row, unless it stands for an empty file, a shard or a folder. An image with an error counts, so that the ids of
+/// the others stay when it is answered.
+fn image_name(cells: &Cells) -> Option<&str> {
+    let name = cell(cells, "file")?.as_str()?;
+    let is_image =
+        cell(cells, "error").is_none_or(|error| ends_in(name, &EXTENSIONS) && error != "it is empty");
+    is_image.then_some(name)
+}
+
+/// The first image that is not named with a number of its own.
+fn first_without_number(rows: RowSource<'_>) -> anyhow::Result<Option<String>> {
+    // One bit for each number, in words of 64.
+    let mut seen: HashMap<u64, u64> = HashMap::new();
+    let mut is_new = |id: u64| {
+        let word = seen.entry(id / 64).or_default();
+        let before = *word;
+        *word |= 1 << (id % 64);
+        *word != before
+    };
+    let mut previous = String::new();
+    for cells in rows() {
+        if let Some(name) = image_name(&cells?).filter(|name| *name != previous) {
+            if !number(name).is_some_and(&mut is_new) {
+                return Ok(Some(name.into()));
+            }
+            name.clone_into(&mut previous);
+        }
     }
+    Ok(None)
 }
 
 /// Adds an object's score, and its box, mask and key points in pixels. The corners of a turned box become a polygon.

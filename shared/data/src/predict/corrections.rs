@@ -1,15 +1,13 @@
 //! The reasons for which a stored row is answered again although its file has not changed.
 //!
-//! Each note has the version of the computation that gave its rows. To correct stored rows, raise [`VERSION`], and add a variant, its
-//! place in `Correction::ALL` and its row in `Correction::facts`.
+//! Each row has the version of the computation that gave it. The rows of a released table are examined once, when it is migrated.
 
-use super::cells::Row;
+use super::cells::Cells;
 use imgcalc_shared::fit::Frame;
 use imgcalc_shared::model::{Kind, Parts, Scores};
 use imgcalc_shared::package::Package;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::cell::OnceCell;
 
 /// The version of the rows that this release computes. Those of 0.4 have the version 0.
 pub(super) const VERSION: u32 = 1;
@@ -28,6 +26,8 @@ pub enum Correction {
     BoxUnit,
     CoarseMasks,
     Proof,
+    Reach,
+    OtherModel,
 }
 
 /// The rows that a correction concerns.
@@ -38,20 +38,22 @@ enum Concerns {
     OtherWhite,
     /// The students' rows in the rounds that the planner names.
     RefutedRounds,
+    /// The rows whose kept answers lack something that this run shows.
+    OtherView,
     /// The rows below this version for which the function holds.
-    Before(u32, fn(&StoredRow) -> bool),
+    Before(u32, fn(&ReleasedRow) -> bool),
 }
 
-/// A row, with what is known about its table.
-pub(super) struct StoredRow<'a> {
-    row: &'a Row,
-    package: &'a Package,
-    is_coco: bool,
-    cells: OnceCell<Value>,
+/// An answer of a released table, with what is known about that table.
+pub(super) struct ReleasedRow<'a> {
+    pub(super) cells: &'a Cells,
+    pub(super) is_by_student: bool,
+    pub(super) package: &'a Package,
+    pub(super) is_coco: bool,
 }
 
 impl Correction {
-    const ALL: [Correction; 8] = [
+    const ALL: [Correction; 10] = [
         Correction::Prompts,
         Correction::ClassIds,
         Correction::White,
@@ -60,6 +62,8 @@ impl Correction {
         Correction::BoxUnit,
         Correction::CoarseMasks,
         Correction::Proof,
+        Correction::Reach,
+        Correction::OtherModel,
     ];
 
     fn facts(self) -> (Concerns, &'static str) {
@@ -92,6 +96,14 @@ impl Correction {
                 Concerns::RefutedRounds,
                 "an earlier version let a student answer although its sample showed a lost class, or images on which the model fails",
             ),
+            Correction::Reach => (
+                Concerns::OtherView,
+                "the kept scores do not reach this threshold, these classes or this format",
+            ),
+            Correction::OtherModel => (
+                Concerns::ReplacedModel,
+                "an earlier version had mixed the answers of another model into this table",
+            ),
             Correction::CoarseMasks => (
                 Concerns::Before(1, has_coarse_masks),
                 "an earlier version kept only coarse masks, and COCO results need the full ones",
@@ -105,55 +117,46 @@ impl Correction {
     }
 
     /// The first correction that a row of this version lacks, as far as the row itself shows that.
-    pub(super) fn of(row: &Row, version: u32, package: &Package, is_coco: bool) -> Option<Correction> {
-        let stored = StoredRow {
-            row,
-            package,
-            is_coco,
-            cells: OnceCell::new(),
-        };
+    pub(super) fn of(stored: &ReleasedRow, version: u32) -> Option<Correction> {
         Correction::ALL
             .into_iter()
             .find(|correction| match correction.facts().0 {
-                Concerns::Before(corrected, is_concerned) => version < corrected && is_concerned(&stored),
-                Concerns::ReplacedModel | Concerns::OtherWhite | Concerns::RefutedRounds => false,
+                Concerns::Before(corrected, is_concerned) => version < corrected && is_concerned(stored),
+                Concerns::ReplacedModel
+                | Concerns::OtherWhite
+                | Concerns::RefutedRounds
+                | Concerns::OtherView => false,
             })
     }
 }
 
-impl StoredRow<'_> {
-    fn cells(&self) -> &Value {
-        self.cells
-            .get_or_init(|| serde_json::from_str(self.row.cells.get()).unwrap_or_default())
-    }
-
-    /// Most rows need not be parsed.
-    fn mentions(&self, word: &str) -> bool {
-        self.row.cells.get().contains(word)
-    }
-
+impl ReleasedRow<'_> {
     fn list(&self, column: &str) -> &[Value] {
-        if !self.mentions(column) {
-            return &[];
-        }
-        self.cells()[column].as_array().map_or(&[], Vec::as_slice)
+        self.cells
+            .get(column)
+            .and_then(Value::as_array)
+            .map_or(&[], Vec::as_slice)
     }
 
     fn width_and_height(&self) -> [f64; 2] {
-        ["width", "height"].map(|side| self.cells()[side].as_f64().unwrap_or(1.0))
+        ["width", "height"].map(|side| self.cells.get(side).and_then(Value::as_f64).unwrap_or(1.0))
     }
 }
 
 /// Such numbers were stored as `null`. The infinite logit of a label became a confidence of 1.
-fn may_be_infinite(stored: &StoredRow) -> bool {
+fn may_be_infinite(stored: &ReleasedRow) -> bool {
     let has_logits = stored
         .package
         .model
         .as_ref()
         .is_some_and(|model| model.rules.scores == Some(Scores::Logits));
-    stored.mentions("null") && has_null(stored.cells())
+    // An image from columns has no size.
+    stored
+        .cells
+        .iter()
+        .any(|(name, cell)| name != "width" && name != "height" && has_null(cell))
         || has_logits
-            && !stored.row.is_by_student
+            && !stored.is_by_student
             && stored
                 .list("labels")
                 .iter()
@@ -164,16 +167,13 @@ fn has_null(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.iter().any(has_null),
-        // An image from columns has no size.
-        Value::Object(fields) => fields
-            .iter()
-            .any(|(name, field)| name != "width" && name != "height" && has_null(field)),
+        Value::Object(fields) => fields.values().any(has_null),
         Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
 }
 
 /// Objects in the padding and those with empty masks were dropped after the limit, so a row with fewer may have reached it too.
-fn may_lack_objects(stored: &StoredRow) -> bool {
+fn may_lack_objects(stored: &ReleasedRow) -> bool {
     let count = stored.list("objects").len();
     let Some(model) = stored
         .package
@@ -190,7 +190,7 @@ fn may_lack_objects(stored: &StoredRow) -> bool {
 }
 
 /// The test picture shows a wrong unit at once, unless the model lists only the objects that it finds.
-fn has_all_boxes_in_the_corner(stored: &StoredRow) -> bool {
+fn has_all_boxes_in_the_corner(stored: &ReleasedRow) -> bool {
     let objects = stored.list("objects");
     let Some(model) = stored.package.model.as_ref().filter(|_| !objects.is_empty()) else {
         return false;
@@ -204,7 +204,7 @@ fn has_all_boxes_in_the_corner(stored: &StoredRow) -> bool {
     matches!(model.kind, Kind::YoloNms | Kind::Torchvision) && objects.iter().all(is_in_corner)
 }
 
-fn has_coarse_masks(stored: &StoredRow) -> bool {
+fn has_coarse_masks(stored: &ReleasedRow) -> bool {
     stored.is_coco
         && stored.package.model.is_some()
         && stored

@@ -1,7 +1,9 @@
 //! Finds signs in a detector's rows that they may not say all that the model means.
 
-use super::write::Cells;
+use super::cells::Cells;
+use super::write::cell;
 use imgcalc_shared::package::Package;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -10,7 +12,8 @@ const USUAL_LIMITS: [usize; 6] = [100, 200, 300, 500, 900, 1000];
 /// The number of ids that a warning lists.
 const IDS_MAX: usize = 10;
 
-#[derive(Default)]
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Doubts {
     ids: BTreeSet<u64>,
     /// The most objects in a row, and the number of rows with so many.
@@ -20,16 +23,27 @@ pub(super) struct Doubts {
 
 impl Doubts {
     pub(super) fn add(&mut self, cells: &Cells) {
-        let Some(objects) = cells.get("objects").and_then(Value::as_array) else {
+        let Some(objects) = cell(cells, "objects").and_then(Value::as_array) else {
             return;
         };
         self.ids
             .extend(objects.iter().filter_map(|object| object["class_id"].as_u64()));
-        if objects.len() > self.most_objects {
-            self.most_objects = objects.len();
+        self.count_rows(objects.len(), 1);
+    }
+
+    pub(super) fn merge(&mut self, other: Doubts) {
+        self.count_rows(other.most_objects, other.fullest_rows);
+        self.ids.extend(other.ids);
+    }
+
+    fn count_rows(&mut self, objects: usize, rows: u64) {
+        if objects > self.most_objects {
+            self.most_objects = objects;
             self.fullest_rows = 0;
         }
-        self.fullest_rows += u64::from(objects.len() == self.most_objects);
+        if objects == self.most_objects {
+            self.fullest_rows += rows;
+        }
     }
 
     pub(super) fn warnings(&self, package: &Package) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Writes rows as a Parquet file. Lists have the standard three levels, so that every reader takes them as lists.
 
-use super::cells::{Column, Shape, Type};
-use super::write::Cells;
+use super::cells::{Cells, Column, Shape, Type};
+use super::write::cell;
 use anyhow::Context;
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, FloatType, Int32Type};
@@ -9,11 +9,12 @@ use parquet::file::properties::WriterProperties;
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::parser::parse_message_type;
 use serde_json::Value;
-use std::fs::File;
+use std::io::Write;
 
-/// A row group ends after so many rows, or values.
+/// A row group ends after so many rows, values, or bytes of text in one field.
 const GROUP_ROWS: usize = 100_000;
 const GROUP_VALUES: usize = 4_000_000;
+const GROUP_TEXT_BYTES: usize = 64 << 20;
 
 /// The values of one field in a row group, with their definition and repetition levels.
 pub(super) struct ParquetWriter {
@@ -24,6 +25,7 @@ pub(super) struct ParquetWriter {
     /// The definition level of a value that is there: 1, or 3 in a list.
     depth: i16,
     texts: Vec<ByteArray>,
+    text_bytes: usize,
     reals: Vec<f32>,
     wholes: Vec<i32>,
     definitions: Vec<i16>,
@@ -32,7 +34,7 @@ pub(super) struct ParquetWriter {
 
 impl ParquetWriter {
     pub(super) fn write(
-        file: &File,
+        file: &mut (dyn Write + Send),
         columns: &[Column],
         rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
     ) -> anyhow::Result<()> {
@@ -52,8 +54,10 @@ impl ParquetWriter {
                 let cells = cells?;
                 fields
                     .iter_mut()
-                    .for_each(|field| field.add(cells.get(field.column).unwrap_or(&Value::Null)));
-                if fields.iter().map(|field| field.definitions.len()).sum::<usize>() > GROUP_VALUES {
+                    .for_each(|field| field.add(cell(&cells, field.column).unwrap_or(&Value::Null)));
+                if fields.iter().map(|field| field.definitions.len()).sum::<usize>() > GROUP_VALUES
+                    || fields.iter().any(|field| field.text_bytes > GROUP_TEXT_BYTES)
+                {
                     break;
                 }
             }
@@ -93,6 +97,7 @@ impl ParquetWriter {
             (Type::Real, number) => self.reals.push(number.as_f64().unwrap_or(f64::NAN) as f32),
             (Type::Whole, number) => self.wholes.push(number.as_i64().unwrap_or(0) as i32),
         }
+        self.text_bytes += self.texts.last().map_or(0, ByteArray::len);
         true
     }
 
@@ -121,6 +126,7 @@ fn fields((column, shape): &Column) -> Vec<ParquetWriter> {
         kind,
         depth,
         texts: Vec::new(),
+        text_bytes: 0,
         reals: Vec::new(),
         wholes: Vec::new(),
         definitions: Vec::new(),

@@ -1,27 +1,34 @@
-//! Where a table goes, and the record of which files there are ours.
+//! Where a table goes, and the names of its files.
 //!
 //! ```text
-//! answers.csv       .answers.csv.imgcalc/    a file, and the base with its rounds
-//! answers/part-…    answers/.imgcalc/        a folder of Parquet files; their readers pass over hidden names
+//! the table         while it is unfinished   the base with its answers
+//! answers.csv       answers.partial.csv      .answers.csv.imgcalc/
+//! answers/part-…    answers/_partial.pq      answers/.imgcalc/
 //! ```
 
+use super::records::Records;
+use crate::Base;
+use crate::base::without_secret_in_url;
 use crate::convert::resolved;
-use crate::files::local_files::sync_folder;
-use crate::{Base, pass};
 use anyhow::{Context, bail, ensure};
 use imgcalc_program::{arguments, printable};
 use imgcalc_shared::location::Location;
-use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{Read, Seek};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use tempfile::NamedTempFile;
 
-const HIDDEN: &str = ".imgcalc";
-const WRITTEN: &str = "written";
-/// Bytes that are read at a time to check a file.
-const PIECE_BYTES: u64 = 8 << 20;
+pub(super) const HIDDEN: &str = ".imgcalc";
+/// A run of this or an earlier release has worked in a hidden folder that has any of these keys.
+const SIGNS_OF_A_RUN: [&str; 5] = [
+    "current",
+    "history",
+    "round.claim",
+    "round.0.plan",
+    "round.0.done",
+];
+/// Readers of a folder skip names that start with `_`, and the pattern `*.parquet` does not match it either.
+const PARTIAL_IN_FOLDER: &str = "_partial.pq";
+/// The rows in each Parquet file of a folder.
+const PART_ROWS: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -33,8 +40,17 @@ pub(super) enum Kind {
     Parts,
 }
 
-/// The name, length and CRC-32 of each file that a run has written, or was about to.
-type Written = BTreeSet<(String, u64, u32)>;
+/// The paths of a table's own files and folders in a source.
+#[derive(Clone, Debug, Default)]
+pub(super) struct TableFiles(Vec<String>);
+
+impl TableFiles {
+    /// Whether a path below the source's root is one of them, or lies inside one.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        let mut rests = self.0.iter().filter_map(|path| name.strip_prefix(path.as_str()));
+        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
 
 #[derive(Clone, Debug)]
 pub struct Place {
@@ -106,6 +122,40 @@ impl Place {
         })
     }
 
+    /// A value of `--out` for messages, without any secret in it.
+    pub fn shown(text: &str) -> String {
+        printable(without_secret_in_url(text))
+    }
+
+    /// The text from which [`Place::of`] makes the same place, in any working directory.
+    pub fn to_text(&self) -> String {
+        let slash = if self.kind == Kind::Parts { "/" } else { "" };
+        format!("{}{slash}", self.location)
+    }
+
+    /// What a worker must be allowed to reach. A file is replaced through its folder.
+    pub fn worker_places(&self) -> Vec<String> {
+        vec![self.folder.to_string()]
+    }
+
+    /// The number of rows in each part but the last.
+    pub fn part_rows(&self) -> u64 {
+        if self.kind == Kind::Parts {
+            PART_ROWS
+        } else {
+            u64::MAX
+        }
+    }
+
+    pub fn location(&self) -> &Location {
+        &self.location
+    }
+
+    /// The folder that holds its files.
+    pub(super) fn folder(&self) -> &Location {
+        &self.folder
+    }
+
     pub fn is_coco(&self) -> bool {
         self.kind == Kind::Coco
     }
@@ -115,8 +165,27 @@ impl Place {
         format!("{}.images.csv", &self.name[..self.name.len() - ".json".len()])
     }
 
-    /// Where its rounds are kept.
-    fn state(&self) -> Location {
+    /// The files of a part. The first has a row for each image.
+    pub(super) fn part_names(&self, part: u32) -> Vec<String> {
+        match self.kind {
+            Kind::Csv | Kind::Lines | Kind::Parquet => vec![self.name.clone()],
+            Kind::Coco => vec![self.beside_coco(), self.name.clone()],
+            Kind::Parts => vec![format!("part-{part:05}.parquet")],
+        }
+    }
+
+    /// The name of the partial table.
+    pub(super) fn partial_name(&self) -> String {
+        let (stem, extension) = self.name.rsplit_once('.').unwrap_or_default();
+        match self.kind {
+            Kind::Csv | Kind::Lines | Kind::Parquet => format!("{stem}.partial.{extension}"),
+            Kind::Coco => format!("{stem}.partial.csv"),
+            Kind::Parts => PARTIAL_IN_FOLDER.into(),
+        }
+    }
+
+    /// Its hidden folder.
+    pub(super) fn state(&self) -> Location {
         let name = if self.name.is_empty() {
             HIDDEN.into()
         } else {
@@ -136,48 +205,79 @@ impl Place {
         format!("the hidden folder {}", in_words(&self.state()))
     }
 
-    /// Its folder, if it is one on this machine.
-    pub(super) fn local_folder(&self) -> Option<PathBuf> {
-        let Location::Local(path) = &self.location else {
-            return None;
+    /// What belongs to it in a source whose root has this path or URL.
+    pub(super) fn files_in(&self, root: &str) -> TableFiles {
+        let folder = match (&self.folder, arguments::base(root, "".as_ref())) {
+            (Location::Local(folder), Ok(Location::Local(root))) => folder.strip_prefix(resolved(&root)).ok(),
+            (
+                Location::Store { cloud, place, prefix },
+                Ok(Location::Store {
+                    cloud: root_cloud,
+                    place: root_place,
+                    prefix: root_prefix,
+                }),
+            ) if *cloud == root_cloud && *place == root_place => {
+                Path::new(prefix).strip_prefix(root_prefix).ok()
+            }
+            _ => None,
         };
-        Some(path.clone()).filter(|_| self.kind == Kind::Parts)
+        let Some(folder) = folder else {
+            return TableFiles::default();
+        };
+        if self.kind == Kind::Parts {
+            return TableFiles(vec![imgcalc_program::printable_path(folder)]);
+        }
+        let mut names = self.part_names(0);
+        names.extend([self.partial_name(), format!(".{}{HIDDEN}", self.name)]);
+        TableFiles(
+            names
+                .iter()
+                .map(|name| imgcalc_program::printable_path(&folder.join(name)))
+                .collect(),
+        )
     }
 
-    /// Its path in a source with this root, if it is there.
-    pub(super) fn below(&self, root: &str) -> Option<PathBuf> {
-        let whole = PathBuf::from(in_words(&self.location));
-        whole.strip_prefix(root).ok().map(PathBuf::from)
-    }
-
-    /// Refuses a place with files that are not ours, and opens the base with its rounds.
+    /// Refuses a place with files that are not ours, and opens the base in its hidden folder.
     pub fn open(&self) -> anyhow::Result<Base> {
         let folder = Base::open(&self.folder.to_string())?;
         let state = self.state().to_string();
         let base = (!self.is_new()).then(|| Base::open(&state)).transpose()?;
-        let written = base.as_ref().map(written).transpose()?.unwrap_or_default();
-        match self.kind {
-            Kind::Parts if written.is_empty() => {
-                let is_foreign = |(key, _): &(String, u64)| !key.starts_with(HIDDEN);
-                ensure!(
-                    !folder.list("")?.iter().any(is_foreign),
-                    "{self} is not empty; choose another --out"
-                );
-            }
-            Kind::Parts => written
-                .iter()
-                .map(|(name, ..)| name)
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .try_for_each(|name| self.own(&folder, name, &written).map(drop))?,
-            Kind::Coco => [&self.name, &self.beside_coco()]
-                .into_iter()
-                .try_for_each(|name| self.own(&folder, name, &written).map(drop))?,
-            Kind::Csv | Kind::Lines | Kind::Parquet => drop(self.own(&folder, &self.name, &written)?),
+        match &base {
+            Some(base) if has_had_a_run(base)? => self.check(base)?,
+            _ => self.check_free(&folder)?,
         }
         let base = base.map_or_else(|| Base::open(&state), Ok)?;
         base.check_conditions()?;
         Ok(base)
+    }
+
+    /// Fails if this process cannot reach the table, or if a file of it has been edited. A file whose record is lost is judged
+    /// only when it is written again.
+    pub fn check(&self, base: &Base) -> anyhow::Result<()> {
+        Records::open(self, base)?.check_all()
+    }
+
+    fn check_free(&self, folder: &Base) -> anyhow::Result<()> {
+        if self.kind == Kind::Parts {
+            ensure!(
+                folder.list("")?.iter().all(|(key, _)| key.starts_with(HIDDEN)),
+                "{self} is not empty; choose another --out"
+            );
+        }
+        for name in self.part_names(0).iter().rev() {
+            if folder.exists(name)? {
+                return Err(self.foreign_file(name));
+            }
+        }
+        Ok(())
+    }
+
+    /// The refusal of a file without a record.
+    pub(super) fn foreign_file(&self, name: &str) -> anyhow::Error {
+        anyhow::anyhow!(
+            "{} exists, and no hidden folder beside it says that `imgcalc predict` has written it; choose another --out, or move it away",
+            file_in_words(&self.folder, name)
+        )
     }
 
     /// Whether its hidden folder is on this machine, and does not exist yet.
@@ -187,100 +287,27 @@ impl Place {
 
     /// Deletes the hidden folder unless a run has claimed it. Only for a place that [was new](Place::is_new).
     pub fn tidy(base: &Base) {
-        let state = super::state(base.clone());
         if let Some(folder) = base
             .folder()
-            .filter(|_| base.exists(&state.claim_key()) == Ok(false))
+            .filter(|_| has_had_a_run(base).is_ok_and(|has| !has))
         {
             // It does no harm if it stays.
             let _ = std::fs::remove_dir_all(folder);
         }
     }
-
-    /// The length and checksum of a file that we have written; `None` if there is no file.
-    fn own(&self, folder: &Base, name: &str, written: &Written) -> anyhow::Result<Option<(u64, u32)>> {
-        let Some(bytes) = folder.head(name)? else {
-            return Ok(None);
-        };
-        let has = |sum: Option<u32>| {
-            written
-                .iter()
-                .any(|own| (&*own.0, own.1) == (name, bytes) && sum.is_none_or(|sum| sum == own.2))
-        };
-        let mut sum = flate2::Crc::new();
-        for start in (0..bytes).step_by(PIECE_BYTES as usize).filter(|_| has(None)) {
-            sum.update(&folder.get_range(name, start..bytes.min(start + PIECE_BYTES))?);
-        }
-        let why = if written.iter().any(|own| own.0 == name) {
-            "has been changed since it was written, so it is not replaced; move it away, and the same command writes it again"
-        } else {
-            "exists, and no hidden folder beside it says that `imgcalc predict` has written it; choose another --out, or move it away"
-        };
-        ensure!(
-            has(Some(sum.sum())),
-            "{}/{} {why}",
-            in_words(&self.folder).trim_end_matches('/'),
-            printable(name)
-        );
-        Ok(Some((bytes, sum.sum())))
-    }
-
-    /// A file for [`Place::publish`].
-    pub(super) fn draft(base: &Base) -> anyhow::Result<NamedTempFile> {
-        let mut builder = tempfile::Builder::new();
-        builder.permissions(PermissionsExt::from_mode(0o666));
-        builder
-            .tempfile_in(base.folder().unwrap_or_else(std::env::temp_dir))
-            .context("a temporary file for the table cannot be written")
-    }
-
-    /// Puts a file in its place in one step. It is recorded first, so a kill leaves no file of ours that is not known.
-    pub(super) fn publish(&self, base: &Base, name: &str, mut file: NamedTempFile) -> anyhow::Result<()> {
-        let folder = Base::open(&self.folder.to_string())?;
-        file.rewind()?;
-        let mut reader = flate2::CrcReader::new(file.by_ref());
-        let new = (
-            std::io::copy(&mut reader, &mut std::io::sink())?,
-            reader.crc().sum(),
-        );
-        let mut written = written(base)?;
-        let old = self.own(&folder, name, &written)?;
-        if old == Some(new) {
-            return Ok(());
-        }
-        written.retain(|own| own.0 != name || Some((own.1, own.2)) == old);
-        written.insert((name.into(), new.0, new.1));
-        base.put(WRITTEN, pass::seal(&written))?;
-        let Location::Local(path) = &self.folder else {
-            file.rewind()?;
-            return folder.put_stream(name, &mut file, new.0);
-        };
-        let replace = || {
-            if let Ok(old) = path.join(name).metadata() {
-                file.as_file().set_permissions(old.permissions())?;
-            }
-            file.as_file().sync_all()?;
-            file.persist(path.join(name))?;
-            sync_folder(path)
-        };
-        replace().with_context(|| format!("{self} cannot be written"))
-    }
-
-    /// Deletes our files that are not among these.
-    pub(super) fn keep_only(&self, base: &Base, names: &[String]) -> anyhow::Result<()> {
-        let folder = Base::open(&self.folder.to_string())?;
-        let written = written(base)?;
-        for (name, ..) in written.iter().filter(|own| !names.contains(&own.0)) {
-            if self.own(&folder, name, &written)?.is_some() {
-                folder.delete(name)?;
-            }
-        }
-        Ok(())
-    }
 }
 
-fn written(base: &Base) -> anyhow::Result<Written> {
-    Ok(pass::load(base, WRITTEN)?.unwrap_or_default())
+fn has_had_a_run(base: &Base) -> anyhow::Result<bool> {
+    for key in SIGNS_OF_A_RUN {
+        if base.exists(key)? {
+            return Ok(true);
+        }
+    }
+    Ok(Records::exist_in(base)? || !base.list("answers")?.is_empty())
+}
+
+pub(super) fn file_in_words(folder: &Location, name: &str) -> String {
+    format!("{}/{}", in_words(folder).trim_end_matches('/'), printable(name))
 }
 
 fn in_words(location: &Location) -> String {

@@ -1,198 +1,262 @@
-//! Lists the images of a source, also those in archives and Parquet files.
+//! Lists the files of a source in the order of their names, in ranges that workers can share. No container is opened.
 
+mod disk;
+mod probes;
+mod sorter;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use super::place::{Place, TableFiles};
+use crate::base::reach;
 use crate::files::local_files;
-use crate::observer::{Observer, Step};
-use crate::pass::listing::{Item, Origin, Root, WITNESSES};
-use crate::sources::blob::Place as Stored;
-use crate::sources::containers::{self, Spool};
-use crate::sources::names::ends_in;
-use crate::sources::options::Options;
-use crate::sources::scan::{Entry, Scan};
-use anyhow::{Context, ensure};
-use imgcalc_codec::sealed::checksum;
+use crate::pass::listing::{Item, Origin, Root};
+use crate::sources::blob::{Place as Stored, Store};
+use crate::sources::scan::{self, EMPTY, ENCODED, Entry, FileKind, SAME_NAME, Scan};
+use anyhow::Context;
 use imgcalc_program::printable;
 use imgcalc_shared::dataset::Skipped;
-use imgcalc_shared::digest::Digest;
-use rayon::prelude::*;
+use imgcalc_shared::location::Location;
+use imgcalc_shared::task::Failure;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use super::Place;
+/// Maximum number of ranges into which a source is divided.
+const RANGES_MAX: usize = 256;
+/// Once so many folders or prefixes are known, their contents are not divided further.
+const BRANCHES_ENOUGH: usize = 64;
 
-/// That of the files that `imgcalc encode` writes.
-const ENCODED: [&str; 1] = ["ic"];
-const TAR_BLOCK: u64 = 512;
+const UNREADABLE: &str = "cannot read the source";
 
-/// All that gets a row.
-pub struct Images {
-    /// An absolute path, or a URL.
-    pub source: String,
-    /// Differs once any file has been added, changed or deleted. A table adds its white.
-    pub digest: Digest,
-    /// The number of files that are no images, and the name of one.
-    pub passed_over: (usize, Option<String>),
-    pub(super) root: Root,
-    pub(super) is_file: bool,
-    /// Both are sorted by name. No two items have the same.
-    pub(super) items: Vec<Item>,
-    pub(super) unusable: Vec<Skipped>,
+/// Takes a file, and returns whether to go on.
+type Visitor<'a> = &'a mut dyn FnMut(Listed) -> anyhow::Result<bool>;
+
+/// A folder, a prefix in a store, or one file.
+pub struct Source {
+    pub(crate) root: Root,
+    /// The members of a source that is one archive are named without it.
+    pub is_file: bool,
+    contents: Contents,
+    table: TableFiles,
 }
 
-impl Images {
-    /// What belongs to the table at `out` is left out.
-    pub fn list(source: &str, out: &Place, observer: &dyn Observer) -> anyhow::Result<Images> {
+enum Contents {
+    /// `None` if the file is hidden.
+    File(Option<Listed>),
+    Folder(disk::Tree),
+    Prefix(store::Prefix),
+}
+
+/// A range of the values of [`Listed::key`]. The default has all.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NameRange {
+    /// The range begins after this key.
+    pub after: Option<String>,
+    /// The range ends with this key.
+    pub last: Option<String>,
+    /// Whether the source is known to be a large one in a store that lists its keys in order.
+    pub is_streamed: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the store lists its first keys in order, but later ones not")]
+pub(super) struct Unordered;
+
+/// A file of a source.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Listed {
+    /// Also an object without an extension, until it has been read.
+    Image(Item),
+    /// An archive or a Parquet file.
+    Shard(Item),
+    /// It gets a row with an error.
+    Unusable(Skipped),
+    /// It gets no row.
+    Other(String),
+}
+
+impl Listed {
+    /// What a listing is sorted by: the name of the row, or what the names of a shard's members start with.
+    pub fn key(&self) -> Cow<'_, str> {
+        match self {
+            Listed::Shard(item) => format!("{}/", item.name).into(),
+            Listed::Image(Item { name, .. })
+            | Listed::Unusable(Skipped { name, .. })
+            | Listed::Other(name) => name.into(),
+        }
+    }
+
+    fn of(mut item: Item, kind: FileKind) -> Listed {
+        match kind.with_encoded(&item.name) {
+            FileKind::Image => {
+                // An image is named by its own path, whereas a scan takes a backslash for the end of a folder.
+                if let Some(Origin::Path(path)) = item.origin.as_deref() {
+                    item.name = printable(path);
+                }
+                Listed::Image(item)
+            }
+            FileKind::EmptyImage => Listed::unusable(item.name, EMPTY),
+            FileKind::Container => Listed::Shard(item),
+            FileKind::Text | FileKind::Other => Listed::Other(item.name),
+        }
+    }
+
+    fn unusable(name: String, reason: impl Display) -> Listed {
+        let reason = reason.to_string();
+        Listed::Unusable(Skipped { name, reason })
+    }
+}
+
+impl NameRange {
+    fn contains(&self, key: &str) -> bool {
+        self.after.as_deref().is_none_or(|after| key > after) && !self.ends_before(key)
+    }
+
+    fn ends_before(&self, key: &str) -> bool {
+        self.last.as_deref().is_some_and(|last| last < key)
+    }
+}
+
+impl Source {
+    /// For a new source whose listing has failed with [`Unordered`] before. It is then listed whole, and sorted.
+    pub(super) fn unordered(self) -> Source {
+        if let Contents::Prefix(prefix) = &self.contents {
+            prefix.never_stream();
+        }
+        self
+    }
+
+    /// `source` is an absolute path or a URL. What belongs to the table at `out` is left out.
+    pub fn open(source: &str, out: &Place) -> anyhow::Result<Source> {
         let path = Path::new(source);
-        let mut scan = Scan::of(path, out.local_folder().as_deref()).context("cannot read the source")?;
-        let root = Root::of(&scan, path);
-        if scan.is_file {
-            for file in std::mem::take(&mut scan.containers) {
-                scan.add(file)?;
+        let (root, contents) = if let Some(url) = scan::url_of(path) {
+            let (base, file) = scan::store::locate(url).context(UNREADABLE)?;
+            let store = Store::new(base);
+            match store::Prefix::open(store.clone(), file).context(UNREADABLE)? {
+                Some(prefix) => (Root::Store(store), Contents::Prefix(prefix)),
+                None => single_file(path)?,
             }
-            // Downloads are often misnamed.
-            scan.containers.extend(
-                scan.other_files
-                    .extract_if(.., |file| !ends_in(&file.name, &ENCODED)),
-            );
-        }
-        let own = out.below(&root.place());
-        scan.containers.retain(|file| {
-            !own.as_ref()
-                .is_some_and(|own| Path::new(&file.name).starts_with(own))
-        });
-        let containers = std::mem::take(&mut scan.containers);
-        let mut images = Images {
-            source: source.into(),
-            digest: Digest::of(b""),
-            passed_over: (0, None),
-            is_file: scan.is_file,
-            items: Vec::new(),
-            unusable: Vec::new(),
-            root: root.clone(),
+        } else {
+            reach::check(path).map_err(out_of_reach)?;
+            let metadata = path
+                .metadata()
+                .map_err(|error| out_of_reach(format!("it cannot be read: {error}")))?;
+            if metadata.is_dir() {
+                let tree = disk::Tree::new(path.into(), local_path(out));
+                (Root::Folder(path.into()), Contents::Folder(tree))
+            } else {
+                single_file(path)?
+            }
         };
-        images.take(scan, |file| loose(root.item(file)));
-        let mut progress = Step::start(observer, "listing containers", containers.len() as u64, 0);
-        for some in containers.chunks(rayon::current_num_threads()) {
-            let opened: Vec<_> = some
-                .par_iter()
-                .map(|file| members(&root, file, images.is_file))
-                .collect();
-            root.store().map_or(Ok(()), |store| store.check())?;
-            for (container, members) in some.iter().zip(opened) {
-                let member = |file: &Entry| Item {
-                    origin: Some(Origin::Member(root.item(container)).into()),
-                    ..root.item(file)
-                };
-                if members.is_ok() && is_cut_tar(container) {
-                    images.unusable.push(Skipped {
-                        name: container.name.clone(),
-                        reason: "it is truncated, so some of its images may be missing".into(),
-                    });
-                }
-                match members {
-                    Ok(scan) => images.take(scan, member),
-                    Err(why) => images.unusable.push(Skipped {
-                        name: container.name.clone(),
-                        reason: format!("{why:#}"),
-                    }),
+        Ok(Source {
+            is_file: matches!(contents, Contents::File(_)),
+            table: out.files_in(&root.place()),
+            root,
+            contents,
+        })
+    }
+
+    /// Hands over the files of a range in the order of their keys, until `each` returns false.
+    pub fn list(&self, range: &NameRange, each: Visitor<'_>) -> anyhow::Result<()> {
+        let mut previous = String::new();
+        let mut visit = |mut listed: Listed| {
+            if self.is_table(&listed) {
+                return Ok(true);
+            }
+            if matches!(listed, Listed::Image(_) | Listed::Shard(_)) {
+                let key = listed.key().into_owned();
+                if key == previous {
+                    listed = Listed::unusable(key, SAME_NAME);
+                } else {
+                    previous = key;
                 }
             }
-            progress.add(some.len() as u64);
+            each(listed)
+        };
+        match &self.contents {
+            Contents::File(Some(file)) if range.contains(&file.key()) => visit(file.clone()).map(drop),
+            Contents::File(_) => Ok(()),
+            Contents::Folder(tree) => tree.list(range, &mut visit),
+            Contents::Prefix(prefix) => prefix.list(range, &mut visit),
         }
-        images.sort();
-        if let ([], [only]) = (&images.items[..], &images.unusable[..]) {
-            ensure!(
-                only.reason.starts_with(&only.name),
-                "{} cannot be used: {}",
-                only.name,
-                only.reason
-            );
-            anyhow::bail!("{}", only.reason);
+    }
+
+    /// Like [`Source::list`] for all files, but the first come after one request. In a store, the order is not certain, and the
+    /// files of a large base may be among them.
+    pub fn peek(&self, each: Visitor<'_>) -> anyhow::Result<()> {
+        match &self.contents {
+            Contents::Prefix(prefix) => {
+                prefix.peek(&mut |listed| Ok(self.is_table(&listed) || each(listed)?))
+            }
+            Contents::File(_) | Contents::Folder(_) => self.list(&NameRange::default(), each),
         }
-        ensure!(!images.items.is_empty(), "the source holds no image files");
-        Ok(images)
     }
 
-    /// The number of rows.
-    pub fn count(&self) -> usize {
-        self.items.len() + self.unusable.len()
+    /// From 1 to 256 ranges that cover all later keys, in order. They depend only on the files.
+    pub fn divide(&self, after: &str) -> anyhow::Result<Vec<NameRange>> {
+        let (mut cuts, is_streamed) = match &self.contents {
+            Contents::Folder(tree) => (tree.cuts(after)?, false),
+            Contents::Prefix(prefix) if prefix.is_streamed()? => (probes::cuts(prefix, after)?, true),
+            Contents::Prefix(_) | Contents::File(_) => (Vec::new(), false),
+        };
+        cuts.retain(|cut| cut.as_str() > after);
+        cuts.sort();
+        cuts.dedup();
+        let ends = evenly_spaced(cuts, RANGES_MAX - 1)
+            .into_iter()
+            .map(Some)
+            .chain([None]);
+        let mut start = Some(after.to_string());
+        let range = |last: Option<String>| NameRange {
+            after: std::mem::replace(&mut start, last.clone()),
+            last,
+            is_streamed,
+        };
+        Ok(ends.map(range).collect())
     }
 
-    /// Files by which a worker can tell that it sees the source.
-    pub(super) fn witnesses(&self) -> Vec<Item> {
-        let spread = self
-            .items
-            .iter()
-            .step_by(self.items.len().div_ceil(WITNESSES).max(1));
-        spread
-            .map(|item| container_of(item).unwrap_or(item).clone())
-            .collect()
-    }
-
-    pub(super) fn position(&self, name: &str) -> Option<usize> {
-        self.items
-            .binary_search_by(|item| item.name.as_str().cmp(name))
-            .ok()
-    }
-
-    /// Whether a file of this name gets a row, with an answer or an error.
-    pub(super) fn has_row(&self, name: &str) -> bool {
-        self.position(name).is_some()
-            || self
-                .unusable
-                .binary_search_by(|file| file.name.as_str().cmp(name))
-                .is_ok()
-    }
-
-    fn take(&mut self, mut scan: Scan, item: impl Fn(&Entry) -> Item) {
-        let encoded = scan
-            .other_files
-            .extract_if(.., |file| ends_in(&file.name, &ENCODED));
-        self.items
-            .extend(scan.images.into_iter().chain(encoded).map(|file| item(&file)));
-        self.unusable.extend(scan.skipped);
-        let mut others = scan.other_files.into_iter().chain(scan.texts);
-        let (count, example) = &mut self.passed_over;
-        *count += others.size_hint().0;
-        *example = example.take().or(others.next().map(|file| file.name));
-    }
-
-    fn sort(&mut self) {
-        self.items.par_sort_by(|one, other| one.name.cmp(&other.name));
-        self.items.dedup_by(|later, first| {
-            let is_same = later.name == first.name;
-            self.unusable.extend(is_same.then(|| Skipped {
-                name: later.name.clone(),
-                reason: "another file has the same name; rename one".into(),
-            }));
-            is_same
-        });
-        self.unusable.sort_by(|one, other| one.name.cmp(&other.name));
-        let stamp = |item: &Item| [checksum(item.name.as_bytes()), item.bytes, item.changed as u64];
-        let parts = self.items.par_chunks(4096).map(|some| {
-            let bytes: Vec<u8> = some.iter().flat_map(stamp).flat_map(u64::to_le_bytes).collect();
-            checksum(&bytes)
-        });
-        self.digest = Digest::of_value(&parts.collect::<Vec<u64>>());
+    fn is_table(&self, listed: &Listed) -> bool {
+        self.table.contains(&listed.key())
     }
 }
 
-/// Named by its own path. A scan takes a backslash in it for the end of a folder.
-fn loose(mut item: Item) -> Item {
-    if let Some(Origin::Path(path)) = item.origin.as_deref() {
-        item.name = printable(path);
-    }
-    item
+/// A link in the source may lead there under another name.
+fn local_path(out: &Place) -> Option<PathBuf> {
+    let Location::Local(path) = out.location() else {
+        return None;
+    };
+    Some(path.clone())
 }
 
-/// A tar file ends with blocks of zeros. Without them, its reader cannot tell whether more members were to come.
-fn is_cut_tar(file: &Entry) -> bool {
-    let bytes = file.blob.bytes;
-    let end = || file.blob.part(bytes.saturating_sub(TAR_BLOCK)..bytes);
-    ends_in(&file.name, &["tar"])
-        && file
-            .blob
-            .start(TAR_BLOCK)
-            .is_ok_and(|start| start.get(257..262) == Some(b"ustar"))
-        && end().is_ok_and(|end| end.iter().any(|&byte| byte != 0))
+fn single_file(path: &Path) -> anyhow::Result<(Root, Contents)> {
+    let scan = Scan::of(path, None).context(UNREADABLE)?;
+    let root = Root::of(&scan, path);
+    let mut files = [scan.containers, scan.images, scan.texts, scan.other_files]
+        .into_iter()
+        .flatten();
+    let file = files
+        .next()
+        .map(|file| match file.kind().with_encoded(&file.name) {
+            // Downloads are often misnamed.
+            FileKind::Other => Listed::Shard(root.item(&file)),
+            kind => Listed::of(root.item(&file), kind),
+        });
+    let skipped = scan.skipped.into_iter().next().map(Listed::Unusable);
+    Ok((root, Contents::File(file.or(skipped))))
+}
+
+/// The failure for a source that another machine may be able to read.
+fn out_of_reach(why: impl Display) -> Failure {
+    Failure::storage(format!("{UNREADABLE}: {why}"))
+}
+
+fn evenly_spaced<T>(values: Vec<T>, count_max: usize) -> Vec<T> {
+    let step = values.len().div_ceil(count_max).max(1);
+    values.into_iter().skip(step - 1).step_by(step).collect()
 }
 
 pub(super) fn container_of(item: &Item) -> Option<&Item> {
@@ -200,27 +264,6 @@ pub(super) fn container_of(item: &Item) -> Option<&Item> {
         Origin::Member(container) => Some(container),
         Origin::Path(_) => None,
     }
-}
-
-/// What one container holds. `is_alone` says whether it is the whole source.
-pub(super) fn members(root: &Root, container: &Entry, is_alone: bool) -> anyhow::Result<Scan> {
-    let mut scan = Scan {
-        containers: vec![container.clone()],
-        is_file: is_alone,
-        store: root.store(),
-        ..Scan::default()
-    };
-    scan.allow_for_containers();
-    let mut options = Options::default();
-    options.labels.none = true;
-    containers::open(
-        &mut scan,
-        &Spool::new(None, false),
-        &options,
-        &(),
-        &mut Default::default(),
-    )?;
-    Ok(scan)
 }
 
 /// The image files in a folder on this machine and below it, and those that cannot be used.

@@ -40,6 +40,16 @@ pub(crate) enum Place {
     AfterHeader(Arc<Blob>, u64),
     /// A dry run has passed over it.
     Unread,
+    Pieces(Arc<dyn Pieces>),
+}
+
+/// A file with its own way of fetching bytes.
+pub(crate) trait Pieces: Send + Sync {
+    /// At least one byte from the start of a range, which is inside the file and not empty. They may end before or after it.
+    fn piece(&self, range: Range<u64>) -> io::Result<Bytes>;
+
+    /// Whether each call takes a request.
+    fn is_remote(&self) -> bool;
 }
 
 /// An object store that holds a source.
@@ -68,11 +78,7 @@ impl Blob {
     /// Reads all of it, or says why it cannot be used.
     pub(crate) fn read(&self, bytes_max: u64) -> Result<Vec<u8>, String> {
         let bytes = self.bytes;
-        if bytes > bytes_max {
-            return Err(format!(
-                "it has {bytes} bytes, but at most {bytes_max} are allowed"
-            ));
-        }
+        check_length(bytes, bytes_max)?;
         let read = || -> io::Result<Vec<u8>> {
             if !matches!(self.place, Place::Deflated(..) | Place::Within(_, _, Some(_))) {
                 return self.part(0..bytes);
@@ -107,6 +113,23 @@ impl Blob {
             }
             Place::AfterHeader(outer, header) => outer.after_header(*header, range),
             Place::Unread => Err(io::Error::other("a dry run does not read it")),
+            Place::Pieces(file) => {
+                let length = (end - start) as usize;
+                let mut part = Vec::with_capacity(length);
+                while part.len() < length {
+                    let piece = file.piece(start + part.len() as u64..end)?;
+                    part.extend_from_slice(&piece[..piece.len().min(length - part.len())]);
+                }
+                Ok(part)
+            }
+        }
+    }
+
+    /// See [`Pieces::piece`].
+    pub(crate) fn piece(&self, range: Range<u64>) -> io::Result<Bytes> {
+        match &self.place {
+            Place::Pieces(file) => file.piece(range),
+            _ => self.part(range).map(Bytes::from),
         }
     }
 
@@ -161,6 +184,7 @@ impl Blob {
     pub(crate) fn is_remote(&self) -> bool {
         match &self.place {
             Place::Object(..) => true,
+            Place::Pieces(file) => file.is_remote(),
             Place::Within(outer, ..) | Place::AfterHeader(outer, _) | Place::Deflated(outer, ..) => {
                 outer.is_remote()
             }
@@ -174,7 +198,22 @@ impl Blob {
     }
 }
 
+/// Says why a file of this length cannot be used.
+pub(crate) fn check_length(bytes: u64, bytes_max: u64) -> Result<(), String> {
+    if bytes > bytes_max {
+        return Err(format!(
+            "it has {bytes} bytes, but at most {bytes_max} are allowed"
+        ));
+    }
+    Ok(())
+}
+
 impl Store {
+    pub(crate) fn new(base: Base) -> Arc<Store> {
+        let outage = OnceLock::new();
+        Arc::new(Store { base, outage })
+    }
+
     /// Fails if a read has failed.
     pub(crate) fn check(&self) -> anyhow::Result<()> {
         self.outage
@@ -213,7 +252,7 @@ pub(crate) struct Reader {
     block: u64,
     position: u64,
     /// Offsets and bytes, the most recently used first.
-    blocks: [(u64, Vec<u8>); 2],
+    blocks: [(u64, Bytes); 2],
 }
 
 impl Read for Reader {
@@ -222,13 +261,13 @@ impl Read for Reader {
         if at >= self.blob.bytes {
             return Ok(0);
         }
-        let holds = |(start, bytes): &(u64, Vec<u8>)| (*start..start + bytes.len() as u64).contains(&at);
+        let holds = |(start, bytes): &(u64, Bytes)| (*start..start + bytes.len() as u64).contains(&at);
         if !holds(&self.blocks[0]) {
             self.blocks.swap(0, 1);
         }
         if !holds(&self.blocks[0]) {
             let end = at.saturating_add(self.block.max(buffer.len() as u64));
-            self.blocks[0] = (at, self.blob.part(at..end.min(self.blob.bytes))?);
+            self.blocks[0] = (at, self.blob.piece(at..end.min(self.blob.bytes))?);
         }
         let (start, bytes) = &self.blocks[0];
         let count = (&bytes[(at - start) as usize..]).read(buffer)?;

@@ -1,11 +1,14 @@
 //! Opens zip, tar and Parquet files, and adds their members and rows to the files of a source.
 //!
 //! Nothing is unpacked under its own name, so no path in an archive can lead anywhere. Zip files and plain tar files are read
-//! in place. The others cannot be read in a random order, so their images pass through a [`Spool`].
+//! in place. The others cannot be read in a random order, so their images pass through a [`Spool`]. A reader that takes
+//! the images in the order of their container needs neither a list nor a spool: see [`stream`].
 
 mod parquet;
+mod read_ahead;
 pub(crate) mod shards;
 mod spool;
+pub(crate) mod stream;
 mod tar;
 mod zip;
 
@@ -25,6 +28,7 @@ use anyhow::{Context, bail, ensure};
 use imgcalc_program::printable;
 use rayon::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -34,6 +38,53 @@ const DEPTH_MAX: usize = 2;
 const SMALL_BYTES_MAX: u64 = 32;
 /// The same for texts in a store.
 const TEXT_BYTES_MAX: u64 = 4096;
+
+/// Number of bytes at the start of a container that tell its format.
+const START_BYTES: u64 = 512;
+
+/// Reasons for which a member or a container cannot be used.
+const LINK: &str = "it is a link or a special file in an archive";
+const LEADS_OUT: &str = "its path leads out of the archive";
+const TRUNCATED: &str = "it is truncated; download it again";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    Parquet,
+    Zip,
+    Tar,
+    GzipTar,
+    ZstdTar,
+}
+
+impl Format {
+    /// Goes by the first bytes, because downloads are often misnamed.
+    fn of(name: &str, start: &[u8]) -> anyhow::Result<Format> {
+        Ok(match start {
+            [b'P', b'A', b'R', b'1', ..] => Format::Parquet,
+            _ if tar::has_magic(start) => Format::Tar,
+            [b'P', b'K', 3 | 5, 4 | 6, ..] if !unread::is_known(name) => Format::Zip,
+            [0x1f, 0x8b, ..] => Format::GzipTar,
+            // `pzstd` starts with a frame that is to be skipped.
+            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Format::ZstdTar,
+            _ if ends_in(name, &["tar"]) && start.len() as u64 == START_BYTES => Format::Tar,
+            _ => bail!("{}", unread::why_no_container(name, start)),
+        })
+    }
+
+    /// Undoes any compression of the file as a whole.
+    fn decompress<'a>(self, packed: impl Read + 'a) -> std::io::Result<Box<dyn Read + 'a>> {
+        Ok(match self {
+            Format::GzipTar => Box::new(flate2::read::MultiGzDecoder::new(packed)),
+            Format::ZstdTar => {
+                let mut stream = zstd::Decoder::new(packed)?;
+                // `zstd --long=31` needs the largest window.
+                stream.window_log_max(31)?;
+                Box::new(stream)
+            }
+            Format::Parquet | Format::Zip | Format::Tar => Box::new(packed),
+        })
+    }
+}
 
 /// A file in an archive: its path, and its bytes or why it is left out.
 type Member = (Vec<u8>, Result<Blob, &'static str>);
@@ -124,7 +175,7 @@ pub(crate) fn open(
         }
     }
     for container in std::mem::take(&mut scan.containers) {
-        let why = format!("it is an archive inside {DEPTH_MAX} others; unpack the outer one");
+        let why = too_deep();
         if scan.images.is_empty() {
             findings.notes.add(
                 "containers that are not read",
@@ -166,13 +217,8 @@ fn add_members(
     members: Vec<Member>,
     is_alone: bool,
 ) -> anyhow::Result<()> {
-    let named = |(path, blob): Member| (printable(Vec::from_iter(path.iter().map(slash))), blob);
+    let named = |(path, blob): Member| (member_path(&path), blob);
     let mut members = Vec::from_iter(members.into_iter().map(named));
-    let is_hidden = |path: &str| {
-        components(path)
-            .iter()
-            .any(|name| *name != ".." && is_clutter(name))
-    };
     members.retain(|(path, _)| scan.hidden.is_some() || !is_hidden(path));
     // The order of an archive depends on the program that made it.
     members.sort_by(|(one, _), (other, _)| one.split('/').cmp(other.split('/')));
@@ -186,9 +232,7 @@ fn add_members(
     for (path, blob) in members {
         let name = || joined([&*container.name, &path]);
         match blob {
-            _ if path.split('/').any(|name| name == "..") => {
-                scan.skip(name(), "its path leads out of the archive")
-            }
+            _ if leads_out(&path) => scan.skip(name(), LEADS_OUT),
             Ok(blob) if is_hidden(&path) => scan.hide(member(container, &folder, &path, blob, is_alone)),
             Ok(blob) => scan.add(member(container, &folder, &path, blob, is_alone))?,
             Err(reason) => scan.skip(name(), reason),
@@ -197,8 +241,22 @@ fn add_members(
     Ok(())
 }
 
-fn slash(byte: &u8) -> u8 {
-    if *byte == b'\\' { b'/' } else { *byte }
+fn member_path(stored: &[u8]) -> String {
+    let slashes = stored.iter().map(|&byte| if byte == b'\\' { b'/' } else { byte });
+    printable(Vec::from_iter(slashes))
+}
+
+fn is_hidden(path: &str) -> bool {
+    path.split('/')
+        .any(|name| !matches!(name, "." | "..") && is_clutter(name))
+}
+
+fn leads_out(path: &str) -> bool {
+    path.split('/').any(|name| name == "..")
+}
+
+fn too_deep() -> String {
+    format!("it is an archive inside {DEPTH_MAX} others; unpack the outer one")
 }
 
 /// A source that is one archive gives the same names, and so the same dataset, as the folder that it unpacks to.
@@ -268,9 +326,8 @@ impl Opener<'_> {
         })
     }
 
-    /// Goes by the first bytes, because downloads are often misnamed.
     fn open(&self, container: &Entry) -> anyhow::Result<Contents> {
-        let start = container.blob.start(512)?;
+        let start = container.blob.start(START_BYTES)?;
         let room = Room {
             budget: &self.budget,
             name: &container.name,
@@ -283,28 +340,16 @@ impl Opener<'_> {
             room.unpack(container.blob.bytes)?;
             Ok(Arc::new(self.spool.keep(&mut packed(), container.blob.bytes)?))
         };
-        let members = match &start[..] {
-            [b'P', b'A', b'R', b'1', ..] => {
-                return Ok(Contents::Rows(parquet::rows(&seekable()?, self, room)?));
-            }
-            _ if start.get(257..262) == Some(b"ustar") && self.sampled.contains_key(&container.name) => {
+        let members = match Format::of(&container.name, &start)? {
+            Format::Parquet => return Ok(Contents::Rows(parquet::rows(&seekable()?, self, room)?)),
+            Format::Tar if tar::has_magic(&start) && self.sampled.contains_key(&container.name) => {
                 tar::unpacked(container.blob.reader().in_blocks(1 << 20), self, room)
             }
-            _ if start.get(257..262) == Some(b"ustar") => tar::in_place(&seekable()?, self, room),
-            [b'P', b'K', 3 | 5, 4 | 6, ..] if !unread::is_known(&container.name) => {
-                zip::members(&seekable()?, self, room)
+            Format::Tar => tar::in_place(&seekable()?, self, room),
+            Format::Zip => zip::members(&seekable()?, room, |files| self.go_on(files)),
+            format @ (Format::GzipTar | Format::ZstdTar) => {
+                tar::unpacked(format.decompress(packed())?, self, room)
             }
-            [0x1f, 0x8b, ..] => tar::unpacked(flate2::read::MultiGzDecoder::new(packed()), self, room),
-            // `pzstd` starts with a frame that is to be skipped, and `zstd --long=31` needs the largest window.
-            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-                let mut stream = zstd::Decoder::new(packed())?;
-                stream.window_log_max(31)?;
-                tar::unpacked(stream, self, room)
-            }
-            _ if ends_in(&container.name, &["tar"]) && start.len() == 512 => {
-                tar::in_place(&seekable()?, self, room)
-            }
-            _ => bail!("{}", unread::why_no_container(&container.name, &start)),
         };
         members.map(Contents::Members)
     }

@@ -1,8 +1,8 @@
 //! Lists the files of a source, and sorts them by kind. Links are followed, and hidden files are ignored.
 
-mod disk;
-mod stamp;
-mod store;
+pub(crate) mod disk;
+pub(crate) mod stamp;
+pub(crate) mod store;
 
 use super::blob::{Blob, Place, Store};
 use super::budget::Budget;
@@ -54,6 +54,26 @@ const CLUTTER: [&str; 15] = [
 /// What a conversion puts in the name of a result that another has replaced, and the name of its table of times and places.
 pub(crate) const REPLACED: &str = ".replaced-";
 pub(crate) const CAPTURES: &str = "imgcalc-captures.ndjson";
+
+/// The extension of the files that `imgcalc encode` writes. They get answers, but are not imported.
+pub(crate) const ENCODED: [&str; 1] = ["ic"];
+
+/// Number of bytes at the start of a file that tell whether it is an image.
+pub(crate) const SIGNATURE_BYTES: u64 = 32;
+
+/// Reasons for which a file is skipped.
+pub(crate) const EMPTY: &str = "it is empty";
+pub(crate) const SAME_NAME: &str = "another file has the same name; rename one";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FileKind {
+    /// It is named like an image or starts like one. If it is unusable, the decoder reports why.
+    Image,
+    EmptyImage,
+    Container,
+    Text,
+    Other,
+}
 
 /// A file of a source, or of one of its containers.
 #[derive(Clone)]
@@ -113,6 +133,11 @@ impl Entry {
         self.unpacked.as_ref().unwrap_or(&self.name)
     }
 
+    pub(crate) fn kind(&self) -> FileKind {
+        let start = || self.blob.start(SIGNATURE_BYTES).ok();
+        FileKind::of(&self.name, self.blob.bytes, self.blob.is_remote(), start)
+    }
+
     /// The size of its upright picture, from as few bytes as possible.
     pub(crate) fn image_size(&self) -> Option<Size> {
         let start = self.blob.start(1 << 17).ok()?;
@@ -138,10 +163,7 @@ impl Scan {
     }
 
     fn list(self, source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
-        match source
-            .to_str()
-            .filter(|text| text.contains("://") && !source.exists())
-        {
+        match url_of(source) {
             Some(url) => store::list(url, self),
             None => disk::list(source, written, self),
         }
@@ -164,18 +186,15 @@ impl Scan {
             self.images.len() + self.texts.len() + self.others.len() + self.skipped.len() < FILES_MAX,
             "it holds more than {FILES_MAX} files; import a part of it"
         );
-        let is_text = ends_in(&entry.name, &TEXTS);
-        if ends_in(&entry.name, &CONTAINERS) {
-            self.containers.push(entry);
-        } else if is_text {
-            self.texts.push(entry);
-        } else if !may_be_image(&entry) {
-            self.others.push(entry.path().into());
-            self.other_files.push(entry);
-        } else if entry.blob.bytes == 0 {
-            self.skip(entry.name, "it is empty");
-        } else {
-            self.images.push(entry);
+        match entry.kind() {
+            FileKind::Container => self.containers.push(entry),
+            FileKind::Text => self.texts.push(entry),
+            FileKind::Other => {
+                self.others.push(entry.path().into());
+                self.other_files.push(entry);
+            }
+            FileKind::EmptyImage => self.skip(entry.name, EMPTY),
+            FileKind::Image => self.images.push(entry),
         }
         Ok(())
     }
@@ -210,19 +229,13 @@ impl Scan {
         self.skipped.push(Skipped { name, reason });
     }
 
-    /// The name of a file with this path. A backslash in its last component separates folders: Windows creates archives
-    /// that way, and some programs then unpack `cat\1.jpg` as a single file name.
+    /// Like [`name_of`], and notes any backslashes.
     pub(crate) fn name_of(&mut self, path: &[u8]) -> String {
-        let start = path
-            .iter()
-            .rposition(|&byte| byte == b'/')
-            .map_or(0, |slash| slash + 1);
-        let (folder, file) = path.split_at(start);
+        let (_, file) = split_path(path);
         if file.contains(&b'\\') {
             self.backslashes.push(printable(file));
         }
-        let slashes = file.iter().map(|&byte| if byte == b'\\' { b'/' } else { byte });
-        printable(Vec::from_iter(folder.iter().copied().chain(slashes)))
+        name_of(path)
     }
 
     /// Fails if the object store of the source has failed.
@@ -247,18 +260,68 @@ pub(crate) fn is_residue(name: &str) -> bool {
         || CLUTTER.iter().any(|clutter| clutter.eq_ignore_ascii_case(name))
 }
 
-/// Whether a file is named like an image or starts like one. If such a file is unusable, the decoder reports why.
-fn may_be_image(entry: &Entry) -> bool {
-    if ends_in(&entry.name, &image_file::EXTENSIONS) {
-        return true;
+/// The URL of a source that is in a store.
+pub(crate) fn url_of(source: &Path) -> Option<&str> {
+    source
+        .to_str()
+        .filter(|text| text.contains("://") && !source.exists())
+}
+
+/// The name of a file with this path. A backslash in its last component separates folders: Windows creates archives
+/// that way, and some programs then unpack `cat\1.jpg` as a single file name.
+pub(crate) fn name_of(path: &[u8]) -> String {
+    let (folder, file) = split_path(path);
+    let slashes = file.iter().map(|&byte| if byte == b'\\' { b'/' } else { byte });
+    printable(Vec::from_iter(folder.iter().copied().chain(slashes)))
+}
+
+/// The folder with its slash, and the last component.
+fn split_path(path: &[u8]) -> (&[u8], &[u8]) {
+    path.split_at(memchr::memrchr(b'/', path).map_or(0, |slash| slash + 1))
+}
+
+pub(crate) fn has_extension(name: &str) -> bool {
+    without_extension(last(name)) != last(name)
+}
+
+pub(crate) fn starts_like_image(file: &[u8]) -> bool {
+    image::guess_format(&file[..file.len().min(SIGNATURE_BYTES as usize)]).is_ok()
+}
+
+impl FileKind {
+    /// `start` is asked for the first [`SIGNATURE_BYTES`] if the name does not decide. A file without them may be an image.
+    pub(crate) fn of(
+        name: &str,
+        bytes: u64,
+        is_remote: bool,
+        start: impl FnOnce() -> Option<Vec<u8>>,
+    ) -> FileKind {
+        let image = if bytes == 0 {
+            FileKind::EmptyImage
+        } else {
+            FileKind::Image
+        };
+        // Each look into a store takes a request.
+        let may_look = || !is_remote || !has_extension(name);
+        if ends_in(name, &image_file::EXTENSIONS) {
+            image
+        } else if ends_in(name, &CONTAINERS) {
+            FileKind::Container
+        } else if ends_in(name, &TEXTS) {
+            FileKind::Text
+        } else if may_look() && start().is_none_or(|start| starts_like_image(&start)) {
+            image
+        } else {
+            FileKind::Other
+        }
     }
-    // Each look into a store takes a request.
-    let file = last(&entry.name);
-    if entry.blob.is_remote() && without_extension(file) != file {
-        return false;
+
+    /// The kind of a file with this name where [`ENCODED`] files count as images.
+    pub(crate) fn with_encoded(self, name: &str) -> FileKind {
+        if self == FileKind::Other && ends_in(name, &ENCODED) {
+            FileKind::Image
+        } else {
+            self
+        }
     }
-    !entry
-        .blob
-        .start(32)
-        .is_ok_and(|start| image::guess_format(&start).is_err())
 }

@@ -22,6 +22,15 @@ impl ModelSession {
         }
     }
 
+    /// See [`crate::net::Net::for_tables`].
+    pub(crate) fn use_for_tables(&mut self, model: &Model) {
+        self.is_for_tables = true;
+        // Few pictures would have the same size, so most would run twice in order not to be alone.
+        if !model.resize.frame.is_fixed() && !self.sessions.keep_shapes() {
+            self.batch_values = 0;
+        }
+    }
+
     /// For pictures of this size. The first call may run the model.
     pub fn batch_sizes(&mut self, model: &Model, size: Size) -> Batches {
         if let Some(images) = self.fixed_batch() {

@@ -4,13 +4,15 @@ use super::box_unit::{SHARE_MAX, check_box_unit};
 use super::outputs::{Array, sigmoid, softmax};
 use super::parts::{Part, turned_overlap};
 use crate::OutputError;
-use crate::prediction::Prediction;
+use crate::prediction::{Prediction, Shortlist};
 use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Kind, Model, Parts};
 
 /// Objects below the threshold are listed only until an image has this many, as in YOLO. All others are always listed.
 const LISTED_MAX: usize = 300;
+/// [`Shortlist::SPARE_MAX`] for objects with masks, which take long to compute.
+const SPARE_MASKS_MAX: usize = 10;
 /// The share of the picture by which a box's edges may be out of order, or its start beyond the picture.
 const SLACK: f32 = 0.02;
 
@@ -27,6 +29,91 @@ pub(super) fn read(
     outputs: &[&[f32]],
     size: Size,
 ) -> Result<Prediction, OutputError> {
+    let all = all_candidates(model, arrays, outputs, size)?;
+    check(&all, model.kind, model.threshold)?;
+    if !all.is_empty() {
+        check_box_unit(model.kind, &arrays[0].shape, outputs, size)?;
+    }
+    let has_room = |object: &Detection, listed: usize, _| listed < LISTED_MAX || counts(object, model);
+    with_parts(
+        suppressed(all, model, size, has_room),
+        model,
+        arrays,
+        outputs,
+        size,
+    )
+}
+
+/// The objects that count, and the best of the others. Only a better object of its class suppresses an object, so the others change
+/// nothing. `None` if some boxes are odd, because it then depends on the threshold whether [`read`] fails.
+pub(super) fn shortlist(
+    model: &Model,
+    arrays: &[Array],
+    outputs: &[&[f32]],
+    size: Size,
+) -> Option<Shortlist> {
+    let mut floor = Shortlist::lowest_floor(model);
+    let widest = Model {
+        threshold: floor,
+        detected: Vec::new(),
+        ..model.clone()
+    };
+    let mut all = all_candidates(&widest, arrays, outputs, size).ok()?;
+    let flat = all
+        .iter()
+        .filter(|candidate| candidate.object.edges.area() == 0.0);
+    if flat.count() > 1
+        || all
+            .chunks(1)
+            .any(|alone| check(alone, model.kind, floor).is_err())
+    {
+        return None;
+    }
+    if !all.is_empty() {
+        check_box_unit(model.kind, &arrays[0].shape, outputs, size).ok()?;
+    }
+    all.retain(|candidate| counts(&candidate.object, &widest));
+    let spare_max = if model.rules.parts == Some(Parts::Masks) {
+        SPARE_MASKS_MAX
+    } else {
+        Shortlist::SPARE_MAX
+    };
+    let listed = suppressed(all, model, size, |object, _, spare| {
+        let has_room = spare < spare_max || counts(object, model);
+        if !has_room {
+            floor = floor.max(f64::from(object.score).next_up());
+        }
+        has_room
+    });
+    let objects = with_parts(listed, model, arrays, outputs, size).ok()?;
+    Some(Shortlist { objects, floor })
+}
+
+/// Only the objects that count.
+pub(super) fn counted(all: &Prediction, model: &Model) -> Prediction {
+    let chosen = || {
+        all.objects()
+            .iter()
+            .enumerate()
+            .filter(|(_, object)| counts(object, model))
+    };
+    Prediction::Objects(
+        chosen().map(|(_, object)| object.clone()).collect(),
+        chosen().filter_map(|(at, _)| all.part(at).cloned()).collect(),
+    )
+}
+
+fn counts(object: &Detection, model: &Model) -> bool {
+    f64::from(object.score) >= model.threshold
+        && (model.detected.is_empty() || model.detected.contains(&object.class))
+}
+
+fn all_candidates(
+    model: &Model,
+    arrays: &[Array],
+    outputs: &[&[f32]],
+    size: Size,
+) -> Result<Vec<Candidate>, OutputError> {
     let last = &arrays[arrays.len() - 1].shape[..];
     let more = match (model.rules.parts, last) {
         (None, _) => 0,
@@ -35,7 +122,11 @@ pub(super) fn read(
         (Some(Parts::Points(count, each)), _) => usize::from(count) * usize::from(each),
         (Some(Parts::Angle), _) => 1,
     };
-    let all = candidates(model, &arrays[0].shape, outputs, more, size).ok_or(OutputError::Shapes)?;
+    candidates(model, &arrays[0].shape, outputs, more, size).ok_or(OutputError::Shapes)
+}
+
+/// Refuses scores and boxes that cannot be right.
+fn check(all: &[Candidate], kind: Kind, threshold: f64) -> Result<(), OutputError> {
     let are_most =
         |is_odd: fn(Edges) -> bool| 2 * all.iter().filter(|one| is_odd(one.object.edges)).count() > all.len();
     if !all.iter().all(|one| one.object.score <= 1.01) {
@@ -45,8 +136,8 @@ pub(super) fn read(
     let is_any_listed = |is_odd: fn(Edges) -> bool| {
         let mut counted = all
             .iter()
-            .filter(|candidate| f64::from(candidate.object.score) >= model.threshold);
-        matches!(model.kind, Kind::Torchvision | Kind::YoloNms)
+            .filter(|candidate| f64::from(candidate.object.score) >= threshold);
+        matches!(kind, Kind::Torchvision | Kind::YoloNms)
             && counted.any(|candidate| is_odd(candidate.object.edges))
     };
     if are_most(|edges| edges.sides().iter().any(|side| *side < 0.0))
@@ -63,12 +154,20 @@ pub(super) fn read(
     if all.len() >= 3 && are_most(|edges| edges.area() == 0.0) {
         return Err(OutputError::NoArea);
     }
-    if !all.is_empty() {
-        check_box_unit(model.kind, &arrays[0].shape, outputs, size)?;
-    }
+    Ok(())
+}
+
+fn with_parts(
+    listed: Vec<Candidate>,
+    model: &Model,
+    arrays: &[Array],
+    outputs: &[&[f32]],
+    size: Size,
+) -> Result<Prediction, OutputError> {
+    let last = &arrays[arrays.len() - 1].shape[..];
     let mut objects = Vec::new();
     let mut parts = Vec::new();
-    for Candidate { mut object, rest } in suppressed(all, model, size) {
+    for Candidate { mut object, rest } in listed {
         match (model.rules.parts, last) {
             (None, _) => {}
             (Some(Parts::Masks), &[_, _, height @ 1..=usize::MAX, width @ 1..=usize::MAX]) => {
@@ -222,14 +321,21 @@ fn turned(object: &Detection, angle: f32, size: Size) -> [f32; 5] {
 }
 
 /// Non-maximum suppression within each class, with the default of the kind's library. The most confident come first.
-fn suppressed(mut all: Vec<Candidate>, model: &Model, size: Size) -> impl Iterator<Item = Candidate> {
+/// `has_room` gets an object, the number of objects listed so far, and how many of those do not count.
+fn suppressed(
+    mut all: Vec<Candidate>,
+    model: &Model,
+    size: Size,
+    mut has_room: impl FnMut(&Detection, usize, usize) -> bool,
+) -> Vec<Candidate> {
     let overlap_max = model.kind.facts().overlap_max;
     all.sort_by(|a, b| b.object.score.total_cmp(&a.object.score));
     let turned = |one: &Candidate| turned(&one.object, one.rest[0], size);
     let mut kept: Vec<usize> = Vec::new();
+    let mut spare = 0;
     for (at, one) in all.iter().enumerate() {
-        if kept.len() >= LISTED_MAX && f64::from(one.object.score) < model.threshold {
-            break;
+        if !has_room(&one.object, kept.len(), spare) {
+            continue;
         }
         let is_rival = |other: &&Candidate| other.object.class == one.object.class;
         let is_suppressed = if overlap_max.is_infinite() {
@@ -242,25 +348,78 @@ fn suppressed(mut all: Vec<Candidate>, model: &Model, size: Size) -> impl Iterat
             let mut rivals = kept.iter().map(|&other| &all[other]).filter(is_rival);
             rivals.any(|other| other.object.edges.overlap(one.object.edges) > overlap_max)
         };
-        kept.extend((!is_suppressed).then_some(at));
+        if !is_suppressed {
+            kept.push(at);
+            spare += usize::from(!counts(&one.object, model));
+        }
     }
     let all = all.into_iter().enumerate();
     all.filter_map(move |(at, one)| kept.binary_search(&at).is_ok().then_some(one))
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use imgcalc_shared::digest::Digest;
+    use imgcalc_shared::random::Random;
     use serde_json::json;
+
+    fn detector(kind: Kind) -> Model {
+        let model = json!({
+            "digest": Digest::of(b"m"), "kind": kind, "outputs": [], "size": {"height": 64, "width": 64}, "channels": 1,
+            "resize": "stretch:bilinear", "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5,
+        });
+        serde_json::from_value(model).unwrap()
+    }
+
+    #[test]
+    fn a_shortlist_holds_what_every_threshold_from_its_floor_would_find() {
+        let mut random = Random::new(1, "shortlists");
+        let mut raised_floors = 0;
+        for case in 0..60 {
+            let has_angles = case % 3 == 0;
+            let columns = 8 + usize::from(has_angles);
+            let mut draw_model = || {
+                let mut model = detector(Kind::Yolov5);
+                model.threshold = (1 + random.below(19)) as f64 / 20.0;
+                model.detected = (0..3).filter(|_| random.below(3) == 0).collect();
+                model.rules.parts = has_angles.then_some(Parts::Angle);
+                model
+            };
+            let first = draw_model();
+            let later = draw_model();
+            // Few levels give many equal scores.
+            let value =
+                |at: usize| (1 + random.below(16)) as f32 * if at % columns < 4 { 2.0 } else { 1.0 / 16.0 };
+            let anchors = 5 * (case + 1);
+            let arrays = [Array {
+                name: "output".into(),
+                shape: vec![1, anchors, columns],
+                values: (0..anchors * columns).map(value).collect(),
+                element: crate::model::outputs::Element::Float32,
+            }];
+            let outputs = [&arrays[0].values[..]];
+            let Shortlist { objects, floor } = shortlist(&first, &arrays, &outputs, first.size).unwrap();
+            raised_floors += usize::from(floor > Shortlist::lowest_floor(&first));
+            assert!(
+                objects.objects().len() <= counted(&objects, &first).objects().len() + Shortlist::SPARE_MAX
+            );
+            let [lowest, later] = [floor, later.threshold.max(floor)].map(|threshold| Model {
+                threshold,
+                ..later.clone()
+            });
+            for model in [first, lowest, later] {
+                let fresh = read(&model, &arrays, &outputs, model.size).unwrap();
+                assert_eq!(counted(&objects, &model), counted(&fresh, &model), "case {case}");
+            }
+        }
+        assert!((1..60).contains(&raised_floors));
+    }
 
     #[test]
     fn one_listed_object_that_cannot_be_right_is_an_error() {
-        let model = json!({
-            "digest": Digest::of(b"m"), "kind": Kind::YoloNms, "outputs": [], "size": {"height": 64, "width": 64}, "channels": 1,
-            "resize": "stretch:bilinear", "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5,
-        });
-        let model: Model = serde_json::from_value(model).unwrap();
+        let model = detector(Kind::YoloNms);
         for (second, expected) in [
             ([0.0, 0.0, 0.0, 0.0, 0.0, -1.0], None),
             ([8.0, 8.0, 20.0, 20.0, 0.9, -1.0], Some(OutputError::Shapes)),
@@ -274,7 +433,12 @@ mod tests {
                 values: values.clone(),
                 element: crate::model::outputs::Element::Float32,
             };
-            assert_eq!(read(&model, &[array], &[&values], model.size).err(), expected);
+            let arrays = [array];
+            assert_eq!(read(&model, &arrays, &[&values], model.size).err(), expected);
+            assert_eq!(
+                shortlist(&model, &arrays, &[&values], model.size).is_none(),
+                expected.is_some()
+            );
         }
     }
 }

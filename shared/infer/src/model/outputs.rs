@@ -1,6 +1,7 @@
 //! From a model's arrays to predictions.
 
 use super::objects;
+use crate::net::NetAnswer;
 use crate::prediction::{ClassMap, Prediction};
 use crate::{Error, OutputError};
 use imgcalc_shared::dataset::CLASSES_MAX;
@@ -102,7 +103,8 @@ pub(super) fn read(
     arrays: &[Array],
     images: usize,
     size: Size,
-) -> Result<Vec<Prediction>, Error> {
+    wants_shortlists: bool,
+) -> Result<Vec<NetAnswer>, Error> {
     let one = |image: usize| {
         let own = Vec::from_iter(arrays.iter().map(|array| {
             let each = array.values.len() / images;
@@ -117,7 +119,13 @@ pub(super) fn read(
                 .filter(|own| Some(own.len()) == first.vector_length())
                 .ok_or(OutputError::Shapes)
         };
-        Ok(match (model.answer(), &first.shape[..]) {
+        if wants_shortlists
+            && model.kind.detects()
+            && let Some(shortlist) = objects::shortlist(model, arrays, &own, size)
+        {
+            return Ok((objects::counted(&shortlist.objects, model), Some(shortlist)));
+        }
+        let prediction = match (model.answer(), &first.shape[..]) {
             (Answer::Class, _) => {
                 if !first.has_scores(own[0].len()) {
                     return Err(OutputError::Shapes);
@@ -135,7 +143,8 @@ pub(super) fn read(
             }
             (Answer::Regions, shape) => Prediction::Regions(regions(model, shape, own[0])?),
             (Answer::Text, shape) => text(model, shape, own[0])?,
-        })
+        };
+        Ok((prediction, None))
     };
     (0..images)
         .map(one)

@@ -71,10 +71,8 @@ pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection
     let builder = builder
         .with_credentials(credentials.clone())
         .with_http_connector(contact);
-    Ok(Connection {
-        store: Box::new(builder.with_retry(target.limits.retry()).build().map_err(wrong)?),
-        credentials,
-    })
+    let store = builder.with_retry(target.limits.retry()).build().map_err(wrong)?;
+    Ok(Connection::new(store, credentials))
 }
 
 /// Adds the fields of a connection string that no variable gives.

@@ -4,8 +4,8 @@
 use super::explain::Route;
 use super::limits::Limits;
 use super::reason::{Kind, Reason};
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
@@ -33,6 +33,10 @@ pub(super) fn silent_stores() -> Vec<String> {
         .map(|contact| contact.0.base.clone())
         .collect()
 }
+
+/// An extension of a request that keeps the store's client from retrying it, because the caller does.
+#[derive(Clone, Copy)]
+pub(super) struct SingleTry;
 
 /// State shared by all requests to a store.
 #[derive(Clone, Debug)]
@@ -99,7 +103,7 @@ impl Contact {
         let patience = match reason.kind {
             Kind::Transient => limits.first_contact_max,
             Kind::UnknownHost => limits.silence_max.min(limits.first_contact_max),
-            Kind::NoObject | Kind::NoPlace | Kind::Refused | Kind::Permanent => {
+            Kind::NoObject | Kind::NoPlace | Kind::Archived | Kind::Refused | Kind::Permanent => {
                 state.silent_since = None;
                 return reason;
             }
@@ -136,7 +140,15 @@ impl HttpService for Client {
         's: 'f,
         Self: 'f,
     {
-        self.send(request).boxed()
+        let is_single_try = request.extensions().get::<SingleTry>().is_some();
+        let finalise = move |error: HttpError| {
+            if is_single_try {
+                HttpError::new(HttpErrorKind::Unknown, error)
+            } else {
+                error
+            }
+        };
+        self.send(request).map_err(finalise).boxed()
     }
 }
 

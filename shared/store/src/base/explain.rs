@@ -158,6 +158,9 @@ impl Route {
                 let advice = "check the URL and the storage account, or create the container first";
                 return Some(Reason::new(Kind::NoPlace, text, advice));
             }
+            (_, "InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated") => {
+                (Kind::Archived, "restore it from the archive".into())
+            }
             (_, code) if TRANSIENT.contains(&code) => (Kind::Transient, self.check()),
             (408 | 429 | 500 | 502..=504 | 520..=599, _) => (Kind::Transient, self.check()),
             (407, _) => (

@@ -76,10 +76,8 @@ pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection
         .with_http_connector(contact)
         .with_retry(target.limits.retry())
         .build();
-    Ok(Connection {
-        store: Box::new(store.map_err(|error| error.to_string())?),
-        credentials,
-    })
+    let store = store.map_err(|error| error.to_string())?;
+    Ok(Connection::new(store, credentials))
 }
 
 /// Chooses the source of credentials.

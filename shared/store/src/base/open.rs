@@ -4,7 +4,7 @@ use super::credentials::Renew;
 use super::folder::Folder;
 use super::limits::Limits;
 use super::reach::Reach;
-use super::remote::{Connection, Target};
+use super::remote::{Connection, Lister, Target};
 use super::settings::Setting;
 use crate::files::local_files::create_folder;
 use imgcalc_program::arguments;
@@ -32,6 +32,9 @@ pub(super) struct Opened {
 pub(super) struct Remote {
     pub cloud: Cloud,
     pub runtime: Runtime,
+    pub lister: Box<dyn Lister>,
+    /// What the keys of the base start with in its bucket: nothing, or a folder with its slash.
+    pub prefix: String,
     pub credentials: Arc<dyn Renew>,
 }
 
@@ -79,7 +82,11 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
                 prefix: &prefix,
                 limits,
             };
-            let Connection { store, credentials } = target.open(settings).map_err(cannot)?;
+            let Connection {
+                store,
+                lister,
+                credentials,
+            } = target.open(settings).map_err(cannot)?;
             let runtime = tokio::runtime::Builder::new_multi_thread()
                 .worker_threads(RUNTIME_THREADS)
                 .thread_name("base")
@@ -92,6 +99,11 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
                 remote: Some(Remote {
                     cloud,
                     runtime,
+                    lister,
+                    prefix: prefix
+                        .split_terminator('/')
+                        .flat_map(|name| [name, "/"])
+                        .collect(),
                     credentials,
                 }),
                 url,
@@ -144,6 +156,15 @@ fn without_secret(text: &str) -> String {
     let Some((scheme, rest)) = text.split_once("://") else {
         return text.to_string();
     };
+    // A password may contain slashes.
+    let has_password = rest
+        .split(['/', '@'])
+        .next()
+        .is_some_and(|start| start.contains(':'));
+    let rest = rest
+        .split_once('@')
+        .filter(|_| has_password)
+        .map_or(rest, |(_, after)| after);
     let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let host = host.rsplit('@').next().unwrap_or_default();
     format!("{scheme}://{host}{path}")

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::location::Cloud;
 use imgcalc_shared::task::Failure;
 use object_store::path::Path;
 use object_store::{Error as StoreError, GetOptions, GetRange, ObjectMeta, ObjectStoreExt};
@@ -185,18 +184,7 @@ impl Base {
         let found: Vec<ObjectMeta> = self
             .wait(list)
             .map_err(|error| self.failed("list", prefix, error))?;
-        // Azure quotes a tag in the response to a read, but not in a listing. The two must be equal.
-        let quoted = |tag: String| match self.cloud() {
-            Some(Cloud::Azure) if !tag.starts_with('"') => format!("\"{tag}\""),
-            _ => tag,
-        };
-        let object = |meta: ObjectMeta| {
-            let version = ObjectVersion {
-                length: meta.size,
-                tag: meta.e_tag.map(quoted),
-            };
-            (meta.location.to_string(), version)
-        };
+        let object = |meta: ObjectMeta| (meta.location.to_string(), self.listed_version(meta));
         let mut keys: Vec<(String, ObjectVersion)> = found.into_iter().map(object).collect();
         keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         Ok(keys)

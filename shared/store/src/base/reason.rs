@@ -25,6 +25,8 @@ pub(super) struct Reason {
 pub(super) enum Kind {
     NoObject,
     NoPlace,
+    /// The object is in a storage class from which it must be restored.
+    Archived,
     /// The store does not recognise the caller or denies access.
     Refused,
     /// A retry may help: the network failed, the store is overloaded or restarting, or another writer

@@ -9,6 +9,7 @@ use super::settings::{Setting, Settings};
 use super::{azure, google, s3};
 use http::Uri;
 use imgcalc_shared::location::Cloud;
+use object_store::list::PaginatedListStore;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{Certificate, ClientOptions, ObjectStore};
@@ -20,7 +21,23 @@ use std::sync::Arc;
 /// A store with the credentials that it uses.
 pub(super) struct Connection {
     pub store: Box<dyn ObjectStore>,
+    /// Lists the whole bucket, whatever prefix `store` has.
+    pub lister: Box<dyn Lister>,
     pub credentials: Arc<dyn Renew>,
+}
+
+pub(super) trait Lister: PaginatedListStore + std::fmt::Debug {}
+
+impl<T: PaginatedListStore + std::fmt::Debug> Lister for T {}
+
+impl Connection {
+    pub(super) fn new(store: impl ObjectStore + Lister + Clone, credentials: Arc<dyn Renew>) -> Connection {
+        Connection {
+            lister: Box::new(store.clone()),
+            store: Box::new(store),
+            credentials,
+        }
+    }
 }
 
 /// What is to be opened.

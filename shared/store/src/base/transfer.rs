@@ -154,7 +154,7 @@ async fn read_one(
     read_body(store.get_opts(path, options).await?, meter).await
 }
 
-async fn read_body(got: GetResult, meter: &Meter) -> Result<Bytes> {
+pub(super) async fn read_body(got: GetResult, meter: &Meter) -> Result<Bytes> {
     let bytes = got.bytes().await?;
     meter.read(bytes.len());
     Ok(bytes)

@@ -70,7 +70,7 @@ pub fn read(path: &Path, bytes_max: u64) -> anyhow::Result<Vec<u8>> {
 /// for files with one of these extensions.
 ///
 /// For a folder, `out` gets the same structure. For a file, `out` is the new file, or the folder for it if
-/// `out` is an existing folder or ends in `/`. Hidden files are ignored, and links below a folder are not followed.
+/// `out` is an existing folder or ends in `/`. Hidden files are ignored, and links are followed.
 pub fn jobs(input: &Path, out: &Path, extensions: &[&str], new_extension: &str) -> anyhow::Result<Vec<Job>> {
     let metadata =
         std::fs::metadata(input).with_context(|| format!("{} cannot be read", printable_path(input)))?;
@@ -106,7 +106,12 @@ pub fn jobs(input: &Path, out: &Path, extensions: &[&str], new_extension: &str) 
         printable_path(input)
     );
     let mut found = Vec::new();
-    enter(input, extensions, &mut found)?;
+    enter(
+        input,
+        extensions,
+        &mut vec![(metadata.dev(), metadata.ino())],
+        &mut found,
+    )?;
     if found.is_empty() {
         bail!(
             "{} holds no files with a supported extension ({})",
@@ -256,15 +261,28 @@ fn starts_like_image(path: &Path) -> bool {
     read.is_ok() && image::guess_format(&start).is_ok()
 }
 
-fn enter(folder: &Path, extensions: &[&str], found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+/// `above` has the device and inode of each folder from the input down to this one.
+fn enter(
+    folder: &Path,
+    extensions: &[&str],
+    above: &mut Vec<(u64, u64)>,
+    found: &mut Vec<PathBuf>,
+) -> anyhow::Result<()> {
     for entry in entries(folder)? {
         let path = entry.path();
-        let kind = entry
-            .file_type()
-            .with_context(|| format!("{} cannot be read", printable_path(&path)))?;
-        if kind.is_dir() {
-            enter(&path, extensions, found)?;
-        } else if kind.is_file()
+        let metadata = match path.metadata() {
+            Err(error) if path.is_symlink() => {
+                imgcalc_program::note!("the link {} is skipped: {error}", printable_path(&path));
+                continue;
+            }
+            metadata => metadata.with_context(|| format!("{} cannot be read", printable_path(&path)))?,
+        };
+        let id = (metadata.dev(), metadata.ino());
+        if metadata.is_dir() && !above.contains(&id) {
+            above.push(id);
+            enter(&path, extensions, above, found)?;
+            above.pop();
+        } else if metadata.is_file()
             && (has_extension(&path, extensions) || extensions == EXTENSIONS && starts_like_image(&path))
         {
             found.push(path);
@@ -298,6 +316,25 @@ mod tests {
         }
         assert_eq!(std::fs::read_dir(path("new")).unwrap().count(), 2);
         assert!(write(&path("new"), b"").is_err());
+    }
+
+    #[test]
+    fn links_below_a_folder_are_followed_but_not_in_circles() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        write(&path("in/a.png"), b"a").unwrap();
+        write(&path("far/b.png"), b"b").unwrap();
+        for (link, target) in [
+            ("c.png", "../far/b.png"),
+            ("d", "../far"),
+            ("e", "."),
+            ("f.png", "gone"),
+        ] {
+            symlink(target, path("in").join(link)).unwrap();
+        }
+        let jobs = jobs(&path("in"), &path("out"), &["png"], "ic").unwrap();
+        let outputs = Vec::from_iter(jobs.into_iter().map(|job| job.output));
+        assert_eq!(outputs, ["out/a.ic", "out/c.ic", "out/d/b.ic"].map(path));
     }
 
     #[test]

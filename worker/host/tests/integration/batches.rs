@@ -1,11 +1,12 @@
 //! Batches as a GPU has them, on the CPU.
 
-use crate::students::{LEVELS, body, described, file, plain, png, student};
+use crate::students::{LEVELS, body, converted, described, file, plain, png, student};
 use crate::support::SIZE;
-use imgcalc_codec::Picture;
+use bytes::Bytes;
+use imgcalc_codec::{Picture, prepare};
 use imgcalc_infer::batches::Batches;
 use imgcalc_infer::steps::{Step, Steps};
-use imgcalc_infer::{Device, Input, Predictor, Runtime};
+use imgcalc_infer::{Answered, Caller, Details, Device, Error, Input, InputError, Predictor, Route, Runtime};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Kind;
 use std::time::Duration;
@@ -108,4 +109,81 @@ fn unsure_images_wait_for_a_full_batch_and_cost_what_the_search_prices() {
         .collect();
     assert_eq!(runs, [32, 3]);
     assert_eq!(times.us(35), 1320.0 + 1040.0);
+}
+
+#[test]
+fn large_pictures_are_decoded_a_few_at_a_time() {
+    let [cpu, _] = runtimes();
+    let mut package = described(Kind::Classifier, false);
+    package.students = None;
+    package.variant.input = imgcalc_shared::package::InputType::Pixels;
+    package.model.as_mut().unwrap().resize = "none:bilinear".parse().unwrap();
+    // The net then refuses the pictures at once.
+    package.model.as_mut().unwrap().padded = Some(SIZE);
+    let net = cpu.open_described(&body(8, 1.0), package).unwrap();
+    let predictor = Predictor::new(Steps::of(&cpu, net, &[[0_u8; 0]; 0], 0.0).unwrap(), 1).unwrap();
+    let page = Picture::new(Size::square(2048), 1, vec![0; 2048 * 2048]).unwrap();
+    let mut log = Vec::new();
+    let mut job = predictor.timed_job(|| Duration::ZERO, 0, &mut log);
+    job.add(vec![Input::Pixels(page); 5]);
+    assert_eq!(job.finish().len(), 5);
+    assert_eq!(log.iter().map(|work| work.decoded).collect::<Vec<_>>(), [4, 1]);
+}
+
+#[derive(Default)]
+struct Recorder {
+    fetched: Vec<usize>,
+    /// For each image, its step, whether it was audited, and whether it has a guess.
+    results: std::collections::BTreeMap<usize, (Option<Step>, bool, bool)>,
+}
+
+impl Caller for Recorder {
+    fn originals(&mut self, places: &[usize]) -> Vec<Result<Bytes, InputError>> {
+        self.fetched.extend(places);
+        let file = |&place: &usize| {
+            (place < 4)
+                .then(|| png(LEVELS[0]).into())
+                .ok_or(InputError::NotAFile)
+        };
+        places.iter().map(file).collect()
+    }
+
+    fn take(&mut self, place: usize, answer: Result<Answered, Error>, details: Details) {
+        let step = answer.ok().map(|answer| answer.step);
+        self.results
+            .insert(place, (step, details.audit.is_some(), details.guess.is_some()));
+    }
+}
+
+#[test]
+fn a_caller_chooses_the_routes_and_gives_only_the_originals_that_the_model_needs() {
+    let [cpu, _] = runtimes();
+    let steps = Steps::open(&cpu, &file(&described(Kind::Classifier, false), 1.0), 1.0).unwrap();
+    let predictor = Predictor::new(steps, 1).unwrap();
+    let values = prepare::values(&converted(LEVELS[0]), &plain(8)).unwrap();
+    let mut log = Vec::new();
+    let mut job = predictor.job_for(Recorder::default(), None, || Duration::ZERO, &mut log);
+    let routes = [
+        Route::Cascade,
+        Route::Last,
+        Route::Audit,
+        Route::Compare,
+        Route::Audit,
+    ];
+    for (place, route) in routes.into_iter().enumerate() {
+        job.add_routed(place, Input::Values(values.clone()), route);
+    }
+    let recorder = job.end();
+    assert_eq!(recorder.fetched, [1, 2, 3, 4]);
+    let last = Some(Step::Last);
+    assert_eq!(
+        recorder.results.into_values().collect::<Vec<_>>(),
+        [
+            (Some(Step::Early(1)), false, false),
+            (last, false, false),
+            (last, true, false),
+            (last, false, true),
+            (None, false, false)
+        ]
+    );
 }

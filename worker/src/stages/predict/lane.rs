@@ -1,340 +1,262 @@
-//! Takes some images through the steps of a package, and gives each a row. A bad image fails alone.
+//! Gives a batch of images to a predictor, and turns its results into replies and findings. A bad image fails alone.
 
-use super::cells;
-use super::students::{Lessons, Student};
-use crate::stages::clocks::{cpu_time, wall_time};
-use anyhow::Context;
+use super::kept;
+use super::predictors::Predictors;
+use super::students::{self, Lessons, Student};
+use crate::runner::guarded;
 use bytes::Bytes;
-use imgcalc_data::predict::{FULL_MASKS, Loaded, Nets, Row, Work, answer_cells, error_cells};
-use imgcalc_infer::cascade::{Cascade, Progress};
-use imgcalc_infer::net::Net;
-use imgcalc_infer::planes::Prepared;
-use imgcalc_infer::steps::{Step, Steps};
-use imgcalc_infer::{Error, Image, Input, InputError, Prediction, Runtime};
+use imgcalc_data::Base;
+use imgcalc_data::predict::{Fetch, Lane, Loaded, Reply, RoundFacts};
+use imgcalc_infer::steps::Step;
+use imgcalc_infer::{Answered, Caller, Details, Error, Input, InputError, Prediction, Predictor, Route};
 use imgcalc_shared::model::AUDIT_SHARE;
-use imgcalc_shared::package::Package;
-use imgcalc_shared::predict::{Findings, Guess, Spent, Stage};
+use imgcalc_shared::predict::{Findings, Spent, Stage};
 use imgcalc_shared::task::Failure;
-use rayon::prelude::*;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
-/// A GPU that fails on so many images at once is broken.
+/// The number of failures in one batch at which a GPU counts as broken.
 const FAILURES_MAX: usize = 8;
 
-#[derive(Debug)]
-pub(super) struct Lane {
-    pub(super) runtime: Runtime,
-    /// In the order in which they run.
-    nets: Vec<Net>,
-    cascade: Cascade,
-    /// That of the last net.
-    pub(super) package: Arc<Package>,
-    pub(super) student: Option<Student>,
-    pub(super) pace: Pace,
-}
+type Replies = (Vec<Option<Reply>>, Findings);
 
-/// How a lane uses its machine.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
-    threads: usize,
-    has_gpu: bool,
-}
-
-/// What a unit has given so far.
-#[derive(Default)]
-pub(super) struct Output {
-    pub(super) rows: Vec<Row>,
-    pub(super) findings: Findings,
-    pub(super) lessons: Lessons,
-}
-
-/// An image that has no row yet.
-pub(super) struct Open {
-    pub(super) loaded: Loaded,
-    /// `None` if its file cannot be read.
-    pub(super) image: Option<Image>,
-    /// See [`Work::has_full_masks`].
+#[derive(Clone)]
+struct RoundLane {
+    predictors: Arc<Predictors>,
+    stage: Stage,
+    white: Option<NonZeroU16>,
     has_full_masks: bool,
+    student: Option<Student>,
+    lessons: Option<Lessons>,
 }
 
-impl Pace {
-    /// Seconds since some moment, in the unit of [`Findings`].
-    pub(super) fn now(self) -> f64 {
-        match (self.has_gpu, self.threads) {
-            (false, 1) => cpu_time().as_secs_f64(),
-            (false, threads) => wall_time().as_secs_f64() * threads as f64,
-            (true, _) => wall_time().as_secs_f64() / super::LANES_OF_GPU as f64,
-        }
-    }
-
-    /// On all cores, if the lane has more than one to itself.
-    pub(super) fn each<T: Send>(
-        self,
-        images: &[&Open],
-        work: impl Fn(&Image) -> Result<T, InputError> + Sync,
-    ) -> Vec<Result<T, Error>> {
-        let one = |open: &&Open| Ok(work(open.image.as_ref().ok_or(InputError::NotAFile)?)?);
-        if self.has_gpu || self.threads > 1 {
-            images.par_iter().map(one).collect()
-        } else {
-            images.iter().map(one).collect()
-        }
-    }
-
-    /// One result for each image. The time is added to `spent`.
-    pub(super) fn ask(
-        self,
-        net: &mut Net,
-        images: &[&Open],
-        spent: &mut Spent,
-    ) -> Result<Vec<Result<Prediction, Error>>, Failure> {
-        let start = self.now();
-        let mut inputs: Vec<Prepared> = Vec::new();
-        let package = &net.package;
-        let prepared = self.each(images, |image| image.prepare(package));
-        let errors: Vec<Option<Error>> = prepared
-            .into_iter()
-            .map(|own| own.map(|input| inputs.push(input)).err())
-            .collect();
-        let predictions = if inputs.is_empty() {
-            Vec::new()
-        } else {
-            net.predict_each(&inputs)
-        };
-        let mut failures = predictions
-            .iter()
-            .filter_map(|own| own.as_ref().err().filter(|why| matches!(why, Error::Runtime(_))));
-        if let Some(why) = failures.nth(FAILURES_MAX - 1).filter(|_| self.has_gpu) {
-            return Err(Failure::machine(format!("the GPU fails on many images: {why}")));
-        }
-        spent.add(Spent {
-            images: inputs.len() as u64,
-            seconds: self.now() - start,
-        });
-        let mut predictions = predictions.into_iter();
-        Ok(errors
-            .into_iter()
-            .filter_map(|error| error.map(Err).or_else(|| predictions.next()))
-            .collect())
-    }
+/// A batch while the predictor works on it.
+struct Batch<'a> {
+    lane: &'a RoundLane,
+    images: &'a mut [Loaded],
+    fetch: Fetch<'a>,
+    replies: Vec<Option<Reply>>,
+    findings: Findings,
+    /// The files for a lesson, with the model's predictions.
+    taught: Vec<(Bytes, Prediction)>,
+    runtime_errors: usize,
+    /// Why the whole batch fails.
+    failure: Option<anyhow::Error>,
 }
 
-impl Open {
-    fn new(work: &Work, mut loaded: Loaded, package: &Arc<Package>, findings: &mut Findings) -> Open {
-        findings.from_columns += u64::from(loaded.values.is_some());
-        let image = loaded
-            .values
-            .take()
-            .map(|values| Image::new(Input::Values(values), package));
-        let mut open = Open {
-            loaded,
-            image,
-            has_full_masks: work.has_full_masks(),
-        };
-        open.take_file(work, package, findings);
-        open
-    }
-
-    /// Once it has been read, the file takes the place of the values.
-    fn take_file(&mut self, work: &Work, package: &Arc<Package>, findings: &mut Findings) {
-        if let Some(read) = &self.loaded.file {
-            findings.bytes_read += read.as_ref().map_or(0, |file| file.len() as u64);
-            self.image = read
-                .as_ref()
-                .ok()
-                .map(|file| Image::new(Input::File(file.clone()), package).with_white(work.white()));
-        }
-    }
-
-    /// Reads the files of those that have only values.
-    pub(super) fn fetch(
-        work: &Work,
-        mut images: Vec<&mut Open>,
-        package: &Arc<Package>,
-        findings: &mut Findings,
-    ) -> anyhow::Result<()> {
-        images.retain(|open| open.loaded.file.is_none());
-        work.fetch(images.iter_mut().map(|open| &mut open.loaded).collect())?;
-        images
-            .into_iter()
-            .for_each(|open| open.take_file(work, package, findings));
-        Ok(())
-    }
+pub(super) fn open_all(
+    predictors: &Arc<Predictors>,
+    base: &Base,
+    facts: &RoundFacts,
+) -> anyhow::Result<Vec<Box<dyn Lane>>> {
+    let lane = RoundLane {
+        predictors: predictors.clone(),
+        stage: facts.stage.clone(),
+        white: facts.white,
+        has_full_masks: facts.has_full_masks,
+        student: Student::of(&facts.stage, base)?,
+        lessons: Lessons::of(facts, base, predictors)?,
+    };
+    Ok((0..predictors.pace.lanes)
+        .map(|_| Box::new(lane.clone()) as Box<dyn Lane>)
+        .collect())
 }
 
-impl Lane {
-    pub(super) fn open(
-        runtime: &Runtime,
-        nets: &Nets,
-        files: &[Bytes],
-        threads: usize,
-    ) -> anyhow::Result<Lane> {
-        let (last, early) = files.split_first().context("the request names no net")?;
-        let steps = match nets {
-            Nets::Model(package) => Steps::of(
-                runtime,
-                runtime.open_described(last, *package.clone())?,
-                early,
-                AUDIT_SHARE,
-            )?,
-            Nets::Package(_) => Steps::open(runtime, last, AUDIT_SHARE)?.after(runtime, early)?,
-        };
-        Ok(Lane {
-            runtime: runtime.clone(),
-            package: Arc::new(steps.last.package.clone()),
-            nets: steps.early.into_iter().chain([steps.last]).collect(),
-            cascade: steps.cascade,
-            student: None,
-            pace: Pace {
-                threads,
-                has_gpu: runtime.has_gpu_batches(),
-            },
+impl Lane for RoundLane {
+    fn image_seconds(&self) -> f64 {
+        self.predictors.image_seconds
+    }
+
+    fn answer(&mut self, images: &mut [Loaded], is_first: bool, fetch: Fetch) -> anyhow::Result<Replies> {
+        self.predictors.lend(self.student.as_ref(), |predictor| {
+            self.answer_guarded(predictor, images, is_first, fetch)
         })
     }
+}
 
-    pub(super) fn last_net(&mut self) -> &mut Net {
-        &mut self.nets[self.cascade.last()]
-    }
-
-    /// Adds what these images of a unit give.
-    pub(super) fn answer(
-        &mut self,
-        work: &Work,
-        unit: usize,
-        images: Vec<Loaded>,
-        output: &mut Output,
-    ) -> anyhow::Result<()> {
-        let package = self
-            .student
-            .as_ref()
-            .map_or(&self.package, |student| &student.pictures);
-        let images: Vec<Open> = images
-            .into_iter()
-            .map(|loaded| Open::new(work, loaded, package, &mut output.findings))
-            .collect();
-        match work.stage() {
-            Stage::Package => self.through_steps(work, images, true, output),
-            Stage::Model { .. } => self.through_steps(work, images, false, output),
-            Stage::Teach { .. }
-            | Stage::TeachUnsure(..)
-            | Stage::Prove(_)
-            | Stage::Cascade(_)
-            | Stage::Learn(_) => self.with_student(work, unit, images, output),
-        }
-    }
-
-    fn through_steps(
-        &mut self,
-        work: &Work,
-        mut images: Vec<Open>,
-        trusts_students: bool,
-        output: &mut Output,
-    ) -> anyhow::Result<()> {
-        let findings = &mut output.findings;
-        let has_students = self.package.students.is_some();
-        let begin = |open: &Open| {
-            let is_audited = has_students && trusts_students && open.loaded.is_drawn(AUDIT_SHARE);
-            let mut progress = Progress::new(is_audited.then_some(()));
-            if !trusts_students {
-                progress.distrust_students();
-            }
-            Ok(progress)
-        };
-        let mut all: Vec<Result<Progress<()>, Error>> = images.iter().map(begin).collect();
-        let last = self.cascade.last();
-        for (step, net) in self.nets.iter_mut().enumerate() {
-            let is_due: Vec<bool> = all
-                .iter()
-                .map(|own| own.as_ref().is_ok_and(|own| self.cascade.next(own) == Some(step)))
-                .collect();
-            let due = || (0..is_due.len()).filter(|&at| is_due[at]);
-            if step == last && has_students {
-                let unsure = images
-                    .iter_mut()
-                    .zip(&is_due)
-                    .filter_map(|(open, is_due)| is_due.then_some(open));
-                Open::fetch(work, unsure.collect(), &self.package, findings)?;
-            }
-            let spent = if step == last {
-                &mut findings.model
-            } else {
-                &mut findings.student
-            };
-            let predictions = self
-                .pace
-                .ask(net, &due().map(|at| &images[at]).collect::<Vec<_>>(), spent)?;
-            for (at, prediction) in due().zip(predictions) {
-                let Ok(progress) = &mut all[at] else { continue };
-                let audited =
-                    match prediction.and_then(|prediction| self.cascade.record(progress, step, prediction)) {
-                        Ok(audited) => audited,
-                        Err(why) => {
-                            let audited = self.cascade.record_error(progress, &why);
-                            all[at] = Err(why);
-                            audited
-                        }
-                    };
-                if let Some(((), difference)) = audited {
-                    let [before, classes] = difference.classes;
-                    findings.classes.push(before);
-                    findings.guesses.push(Guess {
-                        confidence: 1.0,
-                        classes,
-                    });
-                }
-            }
-        }
-        for (open, progress) in images.iter().zip(all) {
-            let answer =
-                progress.map(|own| own.into_latest().expect("the last step answers all that is left"));
-            let named = |step: usize| {
-                if step == last {
-                    Step::Last
-                } else {
-                    Step::Early(self.nets[step].package.format.keep())
-                }
-            };
-            self.add_row(
-                open,
-                answer.map(|(step, prediction)| (named(step), prediction)),
-                output,
-            );
-        }
-        Ok(())
-    }
-
-    pub(super) fn add_row(
+impl RoundLane {
+    /// After a panic, the images run one by one, so that only its cause gets an error.
+    fn answer_guarded(
         &self,
-        open: &Open,
-        answer: Result<(Step, Prediction), Error>,
-        output: &mut Output,
-    ) {
-        let mut row = match (&open.loaded.file, answer) {
-            (Some(Err(why)), _) => open.loaded.row(error_cells(why)),
-            (_, Err(why)) => {
-                let mut row = open.loaded.row(error_cells(&why.to_string()));
-                row.is_passing = matches!(why, Error::Runtime(_));
-                row
-            }
-            (_, Ok((step, mut prediction))) => {
-                let size = open.image.as_ref().and_then(Image::size);
-                size.into_iter()
-                    .for_each(|size| prediction.restore(&self.package, size));
-                let mut cells = cells::of(&prediction, &self.package, size);
-                if open.has_full_masks
-                    && let Some(masks) =
-                        size.and_then(|size| cells::full_masks(&prediction, &self.package, size))
-                {
-                    cells.insert(FULL_MASKS.into(), masks);
-                }
-                let mut row = open.loaded.row(answer_cells(cells, &step.to_string()));
-                row.is_by_student = step != Step::Last;
-                output.findings.answered += 1;
-                row
-            }
+        predictor: &Predictor,
+        images: &mut [Loaded],
+        is_first: bool,
+        fetch: Fetch,
+    ) -> anyhow::Result<Replies> {
+        let panic = match guarded(|| self.answer_all(predictor, images, is_first, fetch)) {
+            Ok(result) => return result,
+            Err(panic) => panic,
         };
-        let levels = open.image.as_ref().and_then(Image::levels);
-        row.levels = levels.map(|levels| (levels.brightest, levels.white));
-        output.rows.push(row);
+        let mut findings = Findings::default();
+        if images.len() == 1 {
+            return Ok((
+                vec![Some(passing_error(format!("imgcalc has failed on it: {panic}")))],
+                findings,
+            ));
+        }
+        let mut replies = Vec::new();
+        for image in images.chunks_mut(1) {
+            let (reply, more) = self.answer_guarded(predictor, image, false, fetch)?;
+            replies.extend(reply);
+            findings.add(more);
+        }
+        Ok((replies, findings))
+    }
+
+    fn answer_all(
+        &self,
+        predictor: &Predictor,
+        images: &mut [Loaded],
+        is_first: bool,
+        fetch: Fetch,
+    ) -> anyhow::Result<Replies> {
+        let pace = self.predictors.pace;
+        let mut findings = Findings::default();
+        let mut inputs = Vec::with_capacity(images.len());
+        for (place, image) in images.iter().enumerate() {
+            findings.from_columns += u64::from(image.values.is_some());
+            let input = match &image.file {
+                Some(file) => file.clone().ok().map(Input::File),
+                None => image.values.clone().map(Input::Values),
+            };
+            inputs.extend(input.map(|input| (place, input, self.route(image))));
+        }
+        let batch = Batch {
+            lane: self,
+            replies: images.iter().map(unread).collect(),
+            images,
+            fetch,
+            findings,
+            taught: Vec::new(),
+            runtime_errors: 0,
+            failure: None,
+        };
+        let mut log = Vec::new();
+        let mut job = predictor.job_for(batch, self.white, pace.clock(), &mut log);
+        for (place, input, route) in inputs {
+            job.add_routed(place, input, route);
+        }
+        let mut batch = job.end();
+        if let Some(failure) = batch.failure {
+            return Err(failure);
+        }
+        for work in log {
+            let spent = if work.step == Step::Last {
+                &mut batch.findings.model
+            } else {
+                &mut batch.findings.student
+            };
+            spent.add(Spent {
+                images: work.decoded as u64,
+                seconds: pace.seconds(work.decoding + work.net),
+            });
+        }
+        if let Some(lessons) = &self.lessons {
+            lessons.store(predictor, &batch.taught, is_first, &mut batch.findings)?;
+        }
+        Ok((batch.replies, batch.findings))
+    }
+
+    fn route(&self, image: &Loaded) -> Route {
+        match self.stage {
+            Stage::Package if self.predictors.package.students.is_some() && image.is_drawn(AUDIT_SHARE) => {
+                Route::Audit
+            }
+            Stage::Package | Stage::TeachUnsure(..) | Stage::Cascade(_) => Route::Cascade,
+            Stage::Prove(_) => Route::Compare,
+            Stage::Model { .. } | Stage::Teach { .. } | Stage::Learn(_) => Route::Last,
+        }
+    }
+}
+
+impl Caller for Batch<'_> {
+    fn originals(&mut self, places: &[usize]) -> Vec<Result<Bytes, InputError>> {
+        if self.failure.is_none() {
+            let wanted = self
+                .images
+                .iter_mut()
+                .enumerate()
+                .filter(|(place, _)| places.contains(place));
+            self.failure = (self.fetch)(wanted.map(|(_, image)| image).collect()).err();
+        }
+        // The reply takes the true reason from the image.
+        places
+            .iter()
+            .map(|&place| self.file(place).ok_or(InputError::NotAFile))
+            .collect()
+    }
+
+    fn take(&mut self, place: usize, answer: Result<Answered, Error>, details: Details) {
+        match self.reply(place, answer, details) {
+            Ok(reply) => self.replies[place] = reply,
+            Err(failure) => self.failure = self.failure.take().or(Some(failure)),
+        }
+    }
+}
+
+impl Batch<'_> {
+    fn file(&self, place: usize) -> Option<Bytes> {
+        self.images[place].file.clone()?.ok()
+    }
+
+    /// `None` if the image stays without an answer.
+    fn reply(
+        &mut self,
+        place: usize,
+        answer: Result<Answered, Error>,
+        details: Details,
+    ) -> anyhow::Result<Option<Reply>> {
+        let lane = self.lane;
+        let package = &*lane.predictors.package;
+        if let Some(reply) = unread(&self.images[place]) {
+            return Ok(Some(reply));
+        }
+        let is_by_student = answer.as_ref().is_ok_and(|answer| answer.step != Step::Last);
+        let prediction = answer.as_ref().ok().map(|answer| &answer.prediction);
+        if lane.lessons.is_some() {
+            if is_by_student {
+                return Ok(None);
+            }
+            self.taught.extend(self.file(place).zip(prediction.cloned()));
+        }
+        if let Stage::Prove(_) = lane.stage {
+            students::note_guess(details.guess.as_ref(), prediction, package, &mut self.findings)?;
+        }
+        if let Some(difference) = &details.audit {
+            self.findings
+                .audit
+                .record(&difference.classes[0], &difference.classes[1]);
+        }
+        if let Err(Error::Runtime(why)) = &answer {
+            self.runtime_errors += 1;
+            if self.runtime_errors == FAILURES_MAX && lane.predictors.pace.gpus > 0 {
+                return Err(Failure::machine(format!("the GPU fails on many images: {why}")).into());
+            }
+        }
+        let reply = Reply {
+            is_by_student,
+            is_passing: matches!(answer, Err(Error::Runtime(_))),
+            levels: details.levels.map(|levels| (levels.brightest, levels.white)),
+            answer: answer
+                .map_err(|why| why.to_string())
+                .and_then(|answer| kept::of(answer, details, package, lane.has_full_masks)),
+        };
+        self.findings.answered += u64::from(reply.answer.is_ok());
+        Ok(Some(reply))
+    }
+}
+
+/// The reply to an image whose file cannot be read.
+fn unread(image: &Loaded) -> Option<Reply> {
+    image.file.as_ref()?.as_ref().err().cloned().map(passing_error)
+}
+
+/// An error after which the next run tries the image again.
+fn passing_error(why: String) -> Reply {
+    Reply {
+        answer: Err(why),
+        is_by_student: false,
+        is_passing: true,
+        levels: None,
     }
 }

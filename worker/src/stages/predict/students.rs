@@ -1,55 +1,61 @@
-//! The rounds of `--faster`: lessons, the search for unsure images, the proof's sample, and the cascade.
+//! What the rounds of `--faster` add to a predictor: the student of a gate, lessons, and the guesses for a proof.
 
-use super::lane::{Lane, Open, Output};
+use super::predictors::{Pace, Predictors};
 use crate::onnx_runtime;
 use crate::stages::clocks::{cpu_time, wall_time};
 use crate::stages::model::invariance_of;
 use crate::stages::probabilities;
 use anyhow::Context;
+use bytes::Bytes;
 use imgcalc_codec::batch::{self, Batch};
 use imgcalc_codec::{Layout, Picture};
 use imgcalc_data::Base;
-use imgcalc_data::predict::{Row, Work};
+use imgcalc_data::predict::RoundFacts;
 use imgcalc_infer::loss::{self, Difference};
-use imgcalc_infer::net::Net;
 use imgcalc_infer::planes::{self, Prepared};
-use imgcalc_infer::steps::Step;
-use imgcalc_infer::{Image, Prediction};
-use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_infer::{Image, Input, Prediction, Predictor, Runtime};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package, Students};
-use imgcalc_shared::predict::{Findings, Guess, Spent, Stage};
+use imgcalc_shared::predict::{Findings, Gate, Guess, Spent, Stage};
 use imgcalc_shared::task::Lesson;
+use rayon::prelude::*;
+use std::borrow::Cow;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 /// The prefix of the keys of lessons.
 const LESSONS: &str = "lessons";
+/// The most values in the pictures on which flips are tried.
+const FLIPPED_VALUES_MAX: usize = 80 << 20;
 
-/// What a round needs for students.
-#[derive(Debug)]
+/// The student of a round.
+#[derive(Clone)]
 pub(super) struct Student {
-    /// Says which values they get of an image.
-    pub(super) pictures: Arc<Package>,
-    /// With its file. Lessons need none.
-    net: Option<(ObjectRef, Net)>,
+    pub(super) gate: Gate,
+    file: Bytes,
 }
 
-/// The images of a unit that students will learn from.
-#[derive(Default)]
+/// Makes lessons of the images that the model has answered.
+#[derive(Clone)]
 pub(super) struct Lessons {
-    values: Vec<Vec<i16>>,
-    probabilities: Vec<f32>,
-    invariance: Option<[f64; 3]>,
+    base: Base,
+    /// Says which values a lesson has of an image.
+    pictures: Arc<Package>,
+    white: Option<NonZeroU16>,
+    pace: Pace,
+    tries_flips: bool,
+    /// Without a student, the time for the lessons shows what a student's decoding will take.
+    is_timed: bool,
 }
 
 fn model_of(package: &Package) -> anyhow::Result<&Model> {
     package.model.as_ref().context("only a model has students")
 }
 
-/// What gives the values of an image up to this format, at a smaller scale if it is a JPEG file.
-fn pictures(plain: &Package, format: Format) -> anyhow::Result<Package> {
-    let students = Students {
+/// A student that reads this format, at a smaller scale from JPEG files, and answers every image.
+fn reading(format: Format) -> Students {
+    Students {
         keeps: vec![format.keep()],
         threshold: 0.0,
         changes_max: 0.0,
@@ -60,7 +66,32 @@ fn pictures(plain: &Package, format: Format) -> anyhow::Result<Package> {
         protected: Vec::new(),
         scaled_jpeg: true,
         recall: None,
+    }
+}
+
+/// The rules under which a cascade lets the same guesses stand as the gate. The model has `width` outputs.
+fn students_of(gate: &Gate, model: &Model, width: usize) -> Students {
+    // A gate lists a "no" as class 1, and a package as no label.
+    let no = model.classes_in(&[], width);
+    let decision = |classes: &Vec<u16>| {
+        if classes == no {
+            Vec::new()
+        } else {
+            classes.clone()
+        }
     };
+    let mut deferred: Vec<Vec<u16>> = gate.deferred.iter().map(decision).collect();
+    deferred.sort();
+    Students {
+        threshold: gate.threshold,
+        deferred,
+        calibrations: vec![gate.calibration.clone()],
+        ..reading(gate.format)
+    }
+}
+
+/// The package of a plain model with these students.
+fn with_students(plain: &Package, format: Format, students: Students) -> anyhow::Result<Package> {
     Ok(Package {
         students: Some(students),
         ..Package::of_model(
@@ -77,199 +108,162 @@ fn guess(prediction: &Prediction, model: &Model) -> Option<Guess> {
     Some(Guess::of(prediction.probabilities()?, model))
 }
 
-impl Lane {
-    /// Opens the round's student, if it has one.
-    pub(super) fn prepare_for(&mut self, work: &Work) -> anyhow::Result<()> {
-        let known = self.student.take().and_then(|student| student.net);
-        let (format, gate) = match work.stage() {
-            Stage::Package | Stage::Model { .. } | Stage::Learn(_) => return Ok(()),
-            Stage::Teach { format, .. } => (*format, None),
-            Stage::TeachUnsure(format, gate) => (*format, Some(gate)),
-            Stage::Prove(gate) | Stage::Cascade(gate) => (gate.format, Some(gate)),
-        };
-        let net = match gate {
-            Some(gate) if known.as_ref().is_none_or(|(file, _)| *file != gate.student) => {
-                let net = self.runtime.open_student(
-                    &work.base().get_verified(&gate.student)?,
-                    model_of(&self.package)?,
-                )?;
-                Some((gate.student.clone(), net))
-            }
-            Some(_) => known,
-            None => None,
-        };
-        let pictures = pictures(&self.package, format)?.into();
-        self.student = Some(Student { pictures, net });
-        Ok(())
+impl Student {
+    pub(super) fn of(stage: &Stage, base: &Base) -> anyhow::Result<Option<Student>> {
+        Ok(match stage {
+            Stage::Package | Stage::Model { .. } | Stage::Teach { .. } | Stage::Learn(_) => None,
+            Stage::TeachUnsure(_, gate) | Stage::Prove(gate) | Stage::Cascade(gate) => Some(Student {
+                gate: gate.clone(),
+                file: base.get_verified(&gate.student)?,
+            }),
+        })
     }
 
-    pub(super) fn with_student(
-        &mut self,
-        work: &Work,
-        unit: usize,
-        mut images: Vec<Open>,
-        output: &mut Output,
-    ) -> anyhow::Result<()> {
-        let stage = work.stage();
-        let package = self.package.clone();
-        let model = model_of(&package)?;
-        let pace = self.pace;
-        let student = self.student.as_mut().context("the round has no images")?;
-        let pictures = student.pictures.clone();
-        // An image on which the student fails goes to the model, which says what is wrong with it.
-        let mut said: Vec<Option<Prediction>> = match &mut student.net {
-            Some((_, net)) => pace
-                .ask(
-                    net,
-                    &images.iter().collect::<Vec<_>>(),
-                    &mut output.findings.student,
-                )?
-                .into_iter()
-                .map(Result::ok)
-                .collect(),
-            None => vec![None; images.len()],
+    pub(super) fn add_to(&self, predictor: &mut Predictor, runtime: &Runtime) -> anyhow::Result<()> {
+        let plain = predictor.package();
+        let model = model_of(plain)?;
+        let net = runtime.open_student(&self.file, model)?.for_tables();
+        let students = students_of(&self.gate, model, net.package.classes.len());
+        let package = with_students(plain, self.gate.format, students)?;
+        Ok(predictor.add_student(net, package)?)
+    }
+}
+
+/// Notes an image of a proof's sample. A prediction is missing if that net has failed on the image.
+pub(super) fn note_guess(
+    of_student: Option<&Prediction>,
+    of_model: Option<&Prediction>,
+    package: &Package,
+    findings: &mut Findings,
+) -> anyhow::Result<()> {
+    let model = model_of(package)?;
+    let guess = of_student.and_then(|prediction| guess(prediction, model));
+    let Some(of_model) = of_model else {
+        findings.guesses_for_errors.extend(guess);
+        return Ok(());
+    };
+    let classes = classes_of(of_model, model)?;
+    let both = of_student
+        .and_then(Prediction::probabilities)
+        .zip(of_model.probabilities());
+    let scores = both.map(|both| [model.top_scores(both.0), model.top_scores(both.1)]);
+    findings.scores.extend(guess.clone().zip(scores));
+    findings.guesses.push(guess.unwrap_or_else(|| Guess {
+        confidence: 0.0,
+        classes: classes.clone(),
+    }));
+    findings.classes.push(classes);
+    Ok(())
+}
+
+impl Lessons {
+    /// `None` unless the round teaches.
+    pub(super) fn of(
+        facts: &RoundFacts,
+        base: &Base,
+        predictors: &Predictors,
+    ) -> anyhow::Result<Option<Lessons>> {
+        let (Stage::Teach { format, .. } | Stage::TeachUnsure(format, _)) = facts.stage else {
+            return Ok(None);
         };
-        let guesses: Vec<Option<Guess>> = said.iter().map(|own| guess(own.as_ref()?, model)).collect();
-        let passes = |at: usize| match (stage, &guesses[at]) {
-            (Stage::TeachUnsure(_, gate) | Stage::Cascade(gate), Some(guess)) => gate.passes(guess),
-            _ => false,
-        };
-        let unsure = images
-            .iter_mut()
-            .enumerate()
-            .filter_map(|(at, open)| (!passes(at)).then_some(open));
-        Open::fetch(work, unsure.collect(), &pictures, &mut output.findings)?;
-        let (sure, unsure): (Vec<usize>, Vec<usize>) = (0..images.len()).partition(|&at| passes(at));
-        if let Stage::Cascade(gate) = stage {
-            for at in sure {
-                let prediction = loss::as_model(
-                    said[at].take().context("a guess has a prediction")?,
-                    model,
-                    Some(&gate.calibration),
-                );
-                self.add_row(
-                    &images[at],
-                    Ok((Step::Early(gate.format.keep()), prediction)),
-                    output,
-                );
-            }
-        }
-        let asked: Vec<&Open> = unsure.iter().map(|&at| &images[at]).collect();
-        let answers = pace.ask(self.last_net(), &asked, &mut output.findings.model)?;
-        let answered = || {
-            unsure
-                .iter()
-                .zip(&answers)
-                .filter_map(|(&at, answer)| Some((at, answer.as_ref().ok()?)))
-        };
-        if let Stage::Prove(_) = stage {
-            for (at, prediction) in answered() {
-                let classes = classes_of(prediction, model)?;
-                let unchanged = || Guess {
-                    confidence: 0.0,
-                    classes: classes.clone(),
-                };
-                output
-                    .findings
-                    .guesses
-                    .push(guesses[at].clone().unwrap_or_else(unchanged));
-                output.findings.classes.push(classes);
-                let of_student = said[at].as_ref().and_then(Prediction::probabilities);
-                let scores = of_student.zip(prediction.probabilities());
-                let scores = scores.map(|both| [model.top_scores(both.0), model.top_scores(both.1)]);
-                output.findings.scores.extend(guesses[at].clone().zip(scores));
-            }
-            let failed = unsure.iter().zip(&answers).filter(|(_, answer)| answer.is_err());
-            let for_errors = failed.filter_map(|(&at, _)| guesses[at].clone());
-            output.findings.guesses_for_errors.extend(for_errors);
-        } else if let Stage::Teach { format, .. } | Stage::TeachUnsure(format, _) = stage {
-            let (taught, predictions): (Vec<&Open>, Vec<&Prediction>) =
-                answered().map(|(at, own)| (&images[at], own)).unzip();
-            let start = pace.now();
-            let values = pace.each(&taught, |image| Ok(image.prefix(format.keep())?.into_owned()));
-            if matches!(stage, Stage::Teach { .. }) {
-                let seconds = pace.now() - start;
-                output.findings.student.add(Spent {
-                    images: taught.len() as u64,
-                    seconds,
-                });
-            }
-            for (values, prediction) in values
-                .into_iter()
-                .zip(&predictions)
-                .filter_map(|(own, prediction)| Some((own.ok()?, prediction)))
-            {
-                output.lessons.values.push(values);
-                output
-                    .lessons
-                    .probabilities
-                    .extend(loss::lesson(prediction, model)?);
-                output.findings.classes.push(classes_of(prediction, model)?);
-            }
-            if matches!(
-                stage,
+        Ok(Some(Lessons {
+            base: base.clone(),
+            pictures: with_students(&predictors.package, format, reading(format))?.into(),
+            white: facts.white,
+            pace: predictors.pace,
+            tries_flips: matches!(
+                facts.stage,
                 Stage::Teach {
                     tries_flips: true,
                     ..
                 }
-            ) && unit == 0
-                && output.lessons.invariance.is_none()
-                && !taught.is_empty()
-            {
-                output.lessons.invariance = Some(self.invariance(&taught, &predictions)?);
-            }
+            ),
+            is_timed: matches!(facts.stage, Stage::Teach { .. }),
+        }))
+    }
+
+    /// Stores one lesson of these files and predictions. `is_first` says whether they begin their round.
+    pub(super) fn store(
+        &self,
+        predictor: &Predictor,
+        taught: &[(Bytes, Prediction)],
+        is_first: bool,
+        findings: &mut Findings,
+    ) -> anyhow::Result<()> {
+        let pictures = &self.pictures;
+        let model = model_of(pictures)?;
+        let clock = self.pace.clock();
+        let start = clock();
+        let decode = |(file, _): &(Bytes, Prediction)| {
+            self.image(file)
+                .prefix(pictures.format.keep())
+                .ok()
+                .map(Cow::into_owned)
+        };
+        let decoded: Vec<Option<Vec<i16>>> = if self.pace.has_several_cores() {
+            taught.par_iter().map(decode).collect()
+        } else {
+            taught.iter().map(decode).collect()
+        };
+        if self.is_timed {
+            findings.student.add(Spent {
+                images: taught.len() as u64,
+                seconds: self.pace.seconds(clock() - start),
+            });
         }
-        for (open, answer) in asked.into_iter().zip(answers) {
-            self.add_row(open, answer.map(|prediction| (Step::Last, prediction)), output);
+        let mut values: Vec<&[i16]> = Vec::new();
+        let mut answers = Vec::new();
+        for (image, (_, prediction)) in decoded.iter().zip(taught) {
+            let Some(image) = image else { continue };
+            values.push(image);
+            answers.extend(loss::lesson(prediction, model)?);
+            findings.classes.push(classes_of(prediction, model)?);
         }
+        if values.is_empty() {
+            return Ok(());
+        }
+        let layout = Layout::new(pictures.format.family(), pictures.size, pictures.channels)?;
+        findings.lessons.push(Lesson {
+            images: values.len() as u32,
+            pictures: self
+                .base
+                .put_content(LESSONS, batch::encode(&values, layout, pictures.format, 0)?)?,
+            answers: self.base.put_content(LESSONS, probabilities::seal(&answers))?,
+            invariance: (self.tries_flips && is_first)
+                .then(|| self.invariance(predictor, taught))
+                .transpose()?,
+        });
         Ok(())
     }
 
-    fn invariance(&mut self, images: &[&Open], before: &[&Prediction]) -> anyhow::Result<[f64; 3]> {
-        let package = self.package.clone();
-        let input = |image: &Image| image.prepare(&package);
+    fn image(&self, file: &Bytes) -> Image {
+        Image::new(Input::File(file.clone()), &self.pictures).with_white(self.white)
+    }
+
+    fn invariance(&self, predictor: &Predictor, taught: &[(Bytes, Prediction)]) -> anyhow::Result<[f64; 3]> {
+        let package = predictor.package();
         let mut inputs: Vec<Picture> = Vec::new();
-        for prepared in self.pace.each(images, input) {
-            if let Prepared::Picture(picture) = prepared? {
+        let mut before = Vec::new();
+        let mut values = 0;
+        for (file, prediction) in taught {
+            if values < FLIPPED_VALUES_MAX
+                && let Prepared::Picture(picture) = self.image(file).prepare(package)?
+            {
+                values += picture.samples.len();
                 inputs.push(picture);
+                before.push(prediction.clone());
             }
         }
-        let before: Vec<Prediction> = before.iter().copied().cloned().collect();
         let predict = |moved: Vec<Picture>| {
-            Ok(self
-                .last_net()
-                .predict_all(&moved.into_iter().map(Prepared::Picture).collect::<Vec<_>>())?)
+            let inputs: Vec<Prepared> = moved.into_iter().map(Prepared::Picture).collect();
+            Ok(predictor.last_net().predict_all(&inputs)?)
         };
         invariance_of(
             predict,
-            model_of(&package)?,
+            model_of(package)?,
             &inputs.iter().collect::<Vec<_>>(),
             &before,
         )
-    }
-
-    /// Stores a unit's lesson, if it has one, and returns its note.
-    pub(super) fn end(&self, work: &Work, output: Output) -> anyhow::Result<(Vec<Row>, Findings)> {
-        let Output {
-            rows,
-            mut findings,
-            lessons,
-        } = output;
-        if let Some(Student { pictures, .. }) = self.student.as_ref().filter(|_| !lessons.values.is_empty()) {
-            let values: Vec<&[i16]> = lessons.values.iter().map(Vec::as_slice).collect();
-            let layout = Layout::new(pictures.format.family(), pictures.size, pictures.channels)?;
-            findings.lessons.push(Lesson {
-                images: values.len() as u32,
-                pictures: work
-                    .base()
-                    .put_content(LESSONS, batch::encode(&values, layout, pictures.format, 0)?)?,
-                answers: work
-                    .base()
-                    .put_content(LESSONS, probabilities::seal(&lessons.probabilities))?,
-                invariance: lessons.invariance,
-            });
-        }
-        Ok((rows, findings))
     }
 }
 
@@ -310,4 +304,72 @@ pub fn try_student(
     }
     // The first batch of each size takes far longer.
     Ok((guesses, times.into_iter().reduce(f64::min).unwrap_or(0.0)))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use imgcalc_infer::cascade::Cascade;
+    use imgcalc_shared::digest::Digest;
+    use imgcalc_shared::model::{Calibration, Kind, Verdict};
+    use imgcalc_shared::task::TaskId;
+
+    /// Each letter of `names` is a class.
+    pub(in crate::stages::predict) fn package(kind: Kind, names: &str) -> Package {
+        let digest = Digest::of(b"m");
+        let model = serde_json::json!({
+            "digest": digest, "kind": kind, "outputs": [], "size": {"height": 8, "width": 8}, "channels": 1,
+            "resize": "stretch:bilinear", "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5,
+        });
+        let model = serde_json::from_value(model).unwrap();
+        Package {
+            classes: names.chars().map(String::from).collect(),
+            ..Package::of_model(
+                &model,
+                "1x1-b8-k2-q20".parse().unwrap(),
+                InputType::Pixels,
+                digest,
+                TaskId(digest),
+            )
+        }
+    }
+
+    #[test]
+    fn a_cascade_lets_the_guesses_stand_that_its_gate_passes() {
+        let student = Base::open("memory://")
+            .unwrap()
+            .put_content("students", vec![0_u8])
+            .unwrap();
+        for (kind, width) in [
+            (Kind::Classifier, 2),
+            (Kind::Labels, 2),
+            (Kind::Labels, 1),
+            (Kind::Yolo, 1),
+        ] {
+            let package = package(kind, "");
+            let model = model_of(&package).unwrap();
+            for deferred in [vec![], vec![vec![0]], vec![vec![1]], vec![vec![1], vec![0]]] {
+                let gate = Gate {
+                    student: student.clone(),
+                    format: package.format,
+                    threshold: 0.5,
+                    deferred,
+                    calibration: Calibration::default(),
+                    sampling: None,
+                };
+                let cascade = Cascade::of_students(model, &students_of(&gate, model, width));
+                for score in [0.1, 0.4, 0.6, 0.9] {
+                    let scores = [score, 1.0 - score][..width].to_vec();
+                    let passes = gate.passes(&Guess::of(&scores, model));
+                    let verdict = cascade.verdict(0, &Prediction::Probabilities(scores)).unwrap();
+                    assert_eq!(
+                        verdict == Verdict::Final,
+                        passes,
+                        "{kind:?}, {:?}, {score}",
+                        gate.deferred
+                    );
+                }
+            }
+        }
+    }
 }

@@ -5,18 +5,12 @@ use super::{Attempt, Cadence, Context, Observer, steps, student, tidy, train};
 use anyhow::{Context as _, bail};
 use imgcalc_codec::batch::Batch;
 use imgcalc_data::Base;
-use imgcalc_data::predict::{Nets, Work};
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
-use imgcalc_shared::predict::{Course, Findings, Learned, Stage};
-use imgcalc_shared::task::{
-    Backbone, ConvertTask, Failure, Input, Lesson, Outcome, StepsTask, Task, TrainTask,
-};
+use imgcalc_shared::predict::Learned;
+use imgcalc_shared::task::{Backbone, Input, Lesson, Outcome, StepsTask, Task, TrainTask};
 use imgcalc_shared::training::{Net, Precision};
-use imgcalc_worker::hardware::uses_gpu;
-use imgcalc_worker::stages::failure_of;
-use imgcalc_worker::stages::predict::{self, Meter, try_student};
+use imgcalc_worker::stages::predict::{Training, try_student};
 use std::time::Duration;
 
 /// The prefix of the keys of features and packages.
@@ -36,49 +30,15 @@ const NEVER: Cadence = Cadence {
     max: Duration::MAX,
 };
 
-/// `is_alone` says whether the process has no other task.
-pub fn learn(
-    task: &ConvertTask,
-    token: u64,
-    threads: u16,
-    is_alone: bool,
-    observer: &mut dyn Observer,
-) -> Result<(), Failure> {
-    let meter = Meter::new(uses_gpu().into(), is_alone);
-    let Some(work) = predict::open(task, 0)? else {
-        return Ok(());
-    };
-    let mut all = || {
-        let (Stage::Learn(courses), Nets::Model(package)) = (work.stage(), work.nets()) else {
-            bail!("the round trains no student of a model");
-        };
-        let model = package.model.as_ref().context("only a model has students")?;
-        for nth in work.units(task.portion)? {
-            let students = vec![one(&work, (nth, &courses[nth]), model, token, threads, observer)?];
-            work.note(
-                nth,
-                Vec::new(),
-                Findings {
-                    students,
-                    seconds: meter.lap(),
-                    ..Findings::default()
-                },
-            )?;
-        }
-        Ok(())
-    };
-    all().map_err(failure_of)
-}
-
-fn one(
-    work: &Work,
-    (nth, course): (usize, &Course),
-    model: &Model,
-    token: u64,
-    threads: u16,
-    observer: &mut dyn Observer,
-) -> anyhow::Result<Learned> {
-    let base = work.base();
+pub(super) fn learn(training: Training, observer: &mut dyn Observer) -> anyhow::Result<Learned> {
+    let Training {
+        base,
+        model,
+        course,
+        place,
+        token,
+        threads,
+    } = training;
     let mut task = course.task.clone();
     let (Input::Format(format), Some(mut lessons)) = (task.input, task.lessons.take()) else {
         bail!("a student needs lessons in a format");
@@ -139,7 +99,7 @@ fn one(
     let file = student::export(base, &package, &task.net, &weights)?;
     let (guesses, net_seconds) = try_student(base, &file, model, &validation)?;
     Ok(Learned {
-        course: nth,
+        course: place,
         weights,
         student: base.put_content(STUDENTS, file)?,
         net_seconds,

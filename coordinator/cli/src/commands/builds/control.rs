@@ -35,9 +35,7 @@ pub(crate) async fn run(arguments: Args, wanted: Wanted, target: &Target) -> any
     let id = direct(&arguments.build, Some(wanted), None, target).await?;
     let words = match wanted {
         Wanted::Run => "can continue",
-        Wanted::Pause => {
-            "is paused; after `imgcalc resume`, its trainings continue from their last checkpoints"
-        }
+        Wanted::Pause => "is paused; after `imgcalc resume`, its tasks continue from what they have saved",
         Wanted::Cancel => "is cancelled; its results are kept, and submitting it again continues it",
     };
     note!("build {id} {words}");
@@ -54,8 +52,9 @@ pub(crate) async fn retry(arguments: RetryArgs, target: &Target) -> anyhow::Resu
     let are_all_meant = arguments.task.is_none();
     let (id, tasks) = retry_tasks(&arguments.build, arguments.task, target).await?;
     note!("tasks of {id} that can be attempted again: {tasks}");
-    if are_all_meant {
-        let left = target.source().await?.view(&id).await?.quarantined().count();
+    let mut source = target.source().await?;
+    if are_all_meant && source.find_any(Some(&id.0)).await?.job.is_none() {
+        let left = source.view(&id).await?.quarantined().count();
         if left > 0 {
             note!(
                 "format measurements that were not retried: {left}; their results could cause other formats to be chosen and trained; \

@@ -1,11 +1,10 @@
 //! `imgcalc logs`: prints the log of a build, collected from every coordinator that was the leader while the build ran.
 
 use crate::show::output::{self, Exit};
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 use imgcalc_client::logs::{Counts, collect, is_new, offline};
 use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
-use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_planning::build::BuildId;
 use imgcalc_proto::client::{CallError, LeaderClient};
 use imgcalc_proto::v1::LogsRequest;
@@ -26,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let mut source = target.source().await?;
-    let id = source.find(arguments.build.as_deref()).await?;
+    let id = source.find_any(arguments.build.as_deref()).await?.id;
     match source {
         Source::Running(group) => {
             let mut printed = Counts::new();
@@ -93,8 +92,7 @@ async fn follow(
     *led_at = Instant::now();
     end.map_err(CallError::refused)?;
     // The stream ends with the build, but also when its coordinator is no longer the leader.
-    match Source::Running(group.clone()).view(build).await?.phase {
-        BuildPhase::Running | BuildPhase::Paused => bail!("the leader changed"),
-        _ => Ok(()),
-    }
+    let build = Source::Running(group.clone()).find_any(Some(&build.0)).await?;
+    ensure!(!build.is_unfinished, "the leader changed");
+    Ok(())
 }

@@ -15,17 +15,24 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let mut overview = target.source().await?.overview().await?;
     overview.builds.sort_by_key(|build| build.submitted_at_ms);
     arguments.output.print(&overview.builds, |builds| {
+        let has_jobs = builds.iter().any(|build| build.job.is_some());
         let row = |build: &BuildSummary| {
-            [
+            let cells = [
                 build.id.to_string(),
                 build.dataset.clone(),
-                build.phase.to_string(),
+                build.state(),
                 format!("{}/{}", build.done, build.expected),
                 build.priority.to_string(),
                 date(build.submitted_at_ms),
-            ]
+            ];
+            let out = build.job.as_ref().map_or(String::new(), |job| job.out.clone());
+            cells.into_iter().chain(has_jobs.then_some(out))
         };
-        let headings = "build | dataset | state | >tasks | >priority | submitted";
+        let headings = if has_jobs {
+            "build | dataset or source | state | >tasks | >priority | submitted | writes"
+        } else {
+            "build | dataset | state | >tasks | >priority | submitted"
+        };
         output::table(headings, builds.iter().map(row))
     })
 }

@@ -2,8 +2,9 @@
 
 use crate::show::answer::{LEARNED_NOTHING, doubt};
 use crate::show::output::{self, Output};
-use crate::show::{budgets, embedding, lead, net_search, progress, trials};
+use crate::show::{budgets, embedding, job, lead, net_search, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
+use imgcalc_client::job_status::JobStatus;
 use imgcalc_client::missing_worker::waits_for;
 use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, warnings};
 use imgcalc_client::source::Source;
@@ -11,9 +12,11 @@ use imgcalc_client::status::{Status, refusal};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::BuildPhase;
-use imgcalc_coordinator::view::BuildView;
+use imgcalc_coordinator::view::{BuildView, TaskAttempts};
+use imgcalc_planning::build::BuildId;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
 use imgcalc_planning::plan::{Plan, Stage};
+use imgcalc_program::printable;
 use imgcalc_shared::detection::MeanPrecision;
 use imgcalc_shared::task::Failure;
 use serde_json::json;
@@ -31,8 +34,11 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let mut source = target.source().await?;
-    let id = source.find(arguments.build.as_deref()).await?;
-    let view = source.view(&id).await?;
+    let build = source.find_any(arguments.build.as_deref()).await?;
+    if build.job.is_some() {
+        return show_job(&arguments, &build.id, source).await;
+    }
+    let view = source.view(&build.id).await?;
     let plan = view.plan();
     let (waits, budgets) = match &source {
         Source::Running(_) => {
@@ -54,7 +60,12 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     arguments.output.print(&value, |_| {
         let (done, expected) = plan.counts();
         let bytes = bytes_beside(&view, &plan);
-        let mut facts = vec![("build", format!("{} ({})", view.id, view.phase))];
+        let mut facts = vec![("build", format!("{} ({})", view.id, view.state()))];
+        facts.extend(
+            view.build
+                .table_failure()
+                .map(|reason| ("reason", printable(reason))),
+        );
         if let Some(reason) = refusal(&view.phase) {
             facts.push(("refused", reason.to_string()));
         }
@@ -115,11 +126,22 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             trials::text(&plan),
             output::facts(missing),
             if arguments.tasks {
-                attempts(&view)
+                attempts(&view.attempts)
             } else {
                 String::new()
             },
         ])
+    })
+}
+
+async fn show_job(arguments: &Args, id: &BuildId, mut source: Source) -> anyhow::Result<()> {
+    let view = source.job_view(id, arguments.tasks).await?;
+    let mut status = JobStatus::new(&view, matches!(source, Source::Running(_)));
+    status.group_warning = source.group_warning().await;
+    status.attempts = arguments.tasks.then_some(view.attempts);
+    arguments.output.print(&status, |status| {
+        let tasks = status.attempts.as_deref().map(attempts);
+        output::sections([job::status_text(status), tasks.unwrap_or_default()])
     })
 }
 
@@ -188,8 +210,8 @@ fn compared(strategies: &[StrategyFacts]) -> String {
     output::table(headings, strategies.iter().map(row)).to_string()
 }
 
-fn attempts(view: &BuildView) -> String {
-    let rows = view.attempts.iter().flat_map(|task| {
+fn attempts(tasks: &[TaskAttempts]) -> String {
+    let rows = tasks.iter().flat_map(|task| {
         task.attempts.iter().map(|attempt| {
             let failure = attempt.failure.as_ref();
             [

@@ -2,10 +2,12 @@
 
 mod account;
 mod answers;
+mod local;
+mod withdraw;
 
-use crate::run::pools::{self, Fleet};
+use crate::run::job::{JobArgs, JobSite};
+use crate::run::named_format;
 use crate::run::source::SourceArgs;
-use crate::run::{named_format, pass};
 use crate::show::image_progress::Display;
 use crate::show::output::Output;
 use anyhow::{Context, ensure};
@@ -14,15 +16,18 @@ use imgcalc_client::target::{Target, with_answer};
 use imgcalc_cluster::quoted;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
-use imgcalc_data::convert::{Conversion, Recipe, Request, Summary, check_apart, resolved};
-use imgcalc_data::pass::Pass;
+use imgcalc_data::convert::{Conversion, Recipe, Request, Run, Summary, check_apart, resolved};
 use imgcalc_planning::confirm::result::Winner;
+use imgcalc_planning::job::{STEP_TASKS_MAX, conversion};
 use imgcalc_program::{note, now_ms, printable, printable_path};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Portion, Storage};
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tokio::task::block_in_place;
+
+/// The options that only a job on workers has.
+const JOB_OPTIONS: [&str; 3] = ["detach", "priority", "budget"];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -42,33 +47,36 @@ pub(crate) struct Args {
     name: Option<String>,
     /// Do only share I of N, counted from 0. For a format, run all shares, and then all again [default: with --to or --pools,
     /// workers do the work; otherwise all is done here].
-    #[arg(long, value_name = "I/N")]
+    #[arg(long, value_name = "I/N", conflicts_with_all = JOB_OPTIONS)]
     part: Option<Portion>,
     /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["part", "verify", "withdraw"])]
     pools: Option<PathBuf>,
     /// Change nothing, but check every result against the source, and say what deleting the source would lose. The status is 0 only
     /// if nothing is missing.
-    #[arg(long, conflicts_with_all = ["part", "withdraw"])]
+    #[arg(long, conflicts_with_all = ["part", "withdraw"], conflicts_with_all = JOB_OPTIONS)]
     verify: bool,
     /// Copy label files as they are if their positions cannot be made to fit the converted images, instead of stopping.
     #[arg(long)]
     copy_labels: bool,
-    /// Stop the group's work on the conversion to --out. The build continues, and what is done is kept.
+    /// Cancel the group's conversion to --out. What is done is kept.
     #[arg(long, conflicts_with = "part")]
     withdraw: bool,
+    #[command(flatten)]
+    job: JobArgs,
     #[command(flatten)]
     output: Output,
 }
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let site = JobSite::of(&arguments.job, arguments.pools.as_deref(), target)?;
     let here = arguments.pools.as_ref().map(|_| target.for_pools()).transpose()?;
     let target = here.as_ref().unwrap_or(target);
     let mut builds = target.source().await?;
     let id = builds.find_search(&arguments.like, false).await?;
     let view = with_answer(builds.view(&id).await?)?;
     if arguments.withdraw {
-        return pass::withdraw(&view, &arguments.out, &arguments.output, target).await;
+        return withdraw::run(&arguments, &view, builds, target).await;
     }
     let request = block_in_place(|| arguments.request(&view))?;
     if arguments.verify {
@@ -77,20 +85,13 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let storage = request.recipe.storage;
     let name = request.name.clone();
     let source = request.source.clone();
-    let fleet = |path| block_in_place(|| arguments.fleet(path, &request, &view, target));
-    let fleet = arguments.pools.as_deref().map(fleet).transpose()?;
     let out = block_in_place(|| Base::open(&arguments.out))?;
-    let mut conversion = block_in_place(|| Conversion::open(out.clone(), request, &Display::new()))?;
-    warn(&conversion.warnings());
-    let rounds = arguments.rounds(&mut conversion, &out, &view, target);
-    let is_complete = match fleet {
-        Some(fleet) => fleet.serve(Some(&view.id), rounds).await?,
-        None => rounds.await?,
-    };
-    if !is_complete {
+    let Some(summary) = arguments
+        .convert(request, out.clone(), &view.build.name, site)
+        .await?
+    else {
         return Ok(());
-    }
-    let summary = block_in_place(|| conversion.close(&Display::new()))?;
+    };
     warn(&summary.warnings);
     let Summary {
         new,
@@ -105,7 +106,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let lines = if arguments.is_for_students(&view) {
         for_students(&source, out.url(), &view)
     } else {
-        let code = reading::changes(&view.build, storage, out.url(), &name, conversion.has_shards());
+        let code = reading::changes(&view.build, storage, out.url(), &name, summary.has_shards);
         format!("{code}\n\nBefore you delete the source, run the same command with --verify.")
             .trim_start()
             .into()
@@ -113,10 +114,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     arguments
         .output
         .print(&value, |_| account::of_run(storage, out.url(), &summary, &lines))?;
-    ensure!(new.images + earlier.images > 0, "there is no usable image");
-    if storage.format().is_some() {
-        block_in_place(|| conversion.name_format(&view.build.name))?;
-    }
+    ensure!(summary.has_images(), "there is no usable image");
     Ok(())
 }
 
@@ -142,76 +140,66 @@ impl Args {
         view.build.faster().is_some() && self.storage.is_none()
     }
 
-    /// The pools in a file, with workers that may reach all that the conversion reads and writes.
-    fn fleet(
-        &self,
-        path: &Path,
-        request: &Request,
-        view: &BuildView,
-        target: &Target,
-    ) -> anyhow::Result<Fleet> {
+    fn out_url(&self) -> anyhow::Result<String> {
         let out = imgcalc_program::arguments::base(&self.out, "".as_ref()).map_err(anyhow::Error::msg)?;
-        let mut places = vec![request.source.clone(), out.to_string()];
+        Ok(out.to_string())
+    }
+
+    /// Returns `None` if the job is detached, or if other parts have work left. `build` is the name of the build of `--like`.
+    async fn convert(
+        &self,
+        request: Request,
+        out: Base,
+        build: &str,
+        site: Option<JobSite>,
+    ) -> anyhow::Result<Option<Summary>> {
+        if let Some(portion) = self.part {
+            let conversion = block_in_place(|| Conversion::open(out, request, &Display::new()))?;
+            return block_in_place(|| local::part(conversion, portion, build, self.output));
+        }
+        let begin = if site.is_some() {
+            Run::for_workers
+        } else {
+            Run::local
+        };
+        let mut run = block_in_place(|| begin(out.clone(), request.clone(), build))?;
+        let job = conversion::Conversion {
+            run: run.job().clone(),
+            source: request.source,
+            out: out.url().into(),
+            name: request
+                .recipe
+                .storage
+                .format()
+                .map(|_| request.name)
+                .unwrap_or_default(),
+        };
+        let Some(site) = site else {
+            return block_in_place(|| local::whole(&job, &mut run)).map(Some);
+        };
+        let mut places = vec![job.source.clone(), job.out.clone()];
         // Other names are those of files in the source.
         let labels = request.labels.files.iter().map(|file| file.display().to_string());
         places.extend(labels.filter(|file| file.starts_with('/') || file.contains("://")));
-        let what = format!("imgcalc convert {}", request.source);
-        Fleet::prepare(&pools::read(path)?, &view.build.base, &places, &what, target)
-    }
-
-    /// Does all rounds. Returns false if other parts are still to do their steps.
-    async fn rounds(
-        &self,
-        conversion: &mut Conversion,
-        out: &Base,
-        view: &BuildView,
-        target: &Target,
-    ) -> anyhow::Result<bool> {
-        loop {
-            if !self.work(conversion, out, view, target).await? {
-                return Ok(false);
-            }
-            block_in_place(|| conversion.finish())?;
-            if self.part.is_some() || !block_in_place(|| conversion.go_on())? {
-                return Ok(true);
-            }
-        }
-    }
-
-    /// Does the steps of a round. Returns false if other parts are still to do theirs.
-    async fn work(
-        &self,
-        conversion: &Conversion,
-        out: &Base,
-        view: &BuildView,
-        target: &Target,
-    ) -> anyhow::Result<bool> {
-        for &step in conversion.steps() {
-            if self.pools.is_some() || !target.is_local() && self.part.is_none() {
-                pass::work(conversion, step, out.url(), &view.id, target).await?;
-                continue;
-            }
-            block_in_place(|| conversion.work(step, self.part.unwrap_or(Portion::WHOLE), &Display::new()))?;
-            if let [all, left] = block_in_place(|| conversion.left(step))?
-                && left > 0
-            {
-                ensure!(
-                    self.part.is_some(),
-                    "{left} of {all} units are not done; the same command continues"
-                );
-                let next = if conversion.steps().last() == Some(&step) {
-                    "the last to end completes the result"
-                } else {
-                    "once all have ended, run them all again to mix the images"
-                };
-                self.output
-                    .print(&json!({"complete": false, "step": step, "left": left}), |_| {
-                        format!("This part is done. The others have {left} of {all} units left; {next}.")
-                    })?;
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        let Some(view) = site.run(job.clone(), &places, self.output).await? else {
+            return Ok(None);
+        };
+        // This command may have joined the run of another.
+        let job = conversion::Conversion {
+            run: view.job.run().clone(),
+            ..job
+        };
+        let summary = job
+            .summary(&|task| view.ended(task), STEP_TASKS_MAX)
+            .with_context(|| {
+                format!(
+                    "build {} has ended without a summary; run the same command again",
+                    view.id
+                )
+            })?;
+        let summary = block_in_place(|| run.summary(&summary))?;
+        warn(&summary.source_warnings);
+        Ok(Some(summary))
     }
 
     fn verify(&self, request: Request, view: &BuildView) -> anyhow::Result<()> {
@@ -272,12 +260,7 @@ impl Args {
             .to_str()
             .context("the path of the source is not UTF-8")?
             .trim_end_matches('/');
-        check_apart(
-            source,
-            &imgcalc_program::arguments::base(&self.out, "".as_ref())
-                .map_err(anyhow::Error::msg)?
-                .to_string(),
-        )?;
+        check_apart(source, &self.out_url()?)?;
         // Workers have other working directories.
         options
             .labels

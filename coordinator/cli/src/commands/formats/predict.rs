@@ -1,30 +1,32 @@
 //! `imgcalc predict`: one row with a model's answer for each image of a source.
 
+mod child;
 mod identity;
+mod local;
 mod nets;
-mod rounds;
-mod site;
+mod prepare;
+mod signals;
 mod summary;
 
+use crate::run::job::{JobArgs, JobFailed, JobSite};
 use crate::run::model::ModelArgs;
 use crate::run::protect::ProtectArgs;
-use crate::show::image_progress::Display;
 use crate::show::output::{Exit, Output};
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
-use imgcalc_client::units::{parse_share, parse_size};
-use imgcalc_data::Base;
-use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::{CocoIds, Images, Method, Place, Table};
-use imgcalc_program::{arguments, note, printable, printable_path};
+use imgcalc_client::units::{grouped, parse_share, parse_size};
+use imgcalc_coordinator::view::JobView;
+use imgcalc_data::predict::{Place, Run, TableSummary};
+use imgcalc_planning::job::prediction::Published;
+use imgcalc_planning::job::{JobWork, STEP_TASKS_MAX};
+use imgcalc_program::note;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::location::Location;
-use imgcalc_shared::model::Answer;
-use rounds::Rounds;
-use site::Site;
+use prepare::Prepared;
+use signals::Signals;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
-use tokio::signal::unix::{SignalKind, signal};
+use std::time::Duration;
+use summary::Summary;
 use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
@@ -66,6 +68,8 @@ pub(crate) struct Args {
     /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
     #[arg(long, value_name = "FILE")]
     pools: Option<PathBuf>,
+    #[command(flatten)]
+    job: JobArgs,
     /// The model's input size, if its file does not say: 224, or HEIGHTxWIDTH.
     #[arg(long, value_parser = parse_size)]
     size: Option<Size>,
@@ -83,133 +87,75 @@ pub(crate) async fn run(
         arguments.faster || arguments.protection == ProtectArgs::default(),
         "--protect and --recall need --faster"
     );
-    let place = Place::of(&arguments.out).with_context(|| format!("--out {}", printable(&arguments.out)))?;
+    let place =
+        Place::of(&arguments.out).with_context(|| format!("--out {}", Place::shown(&arguments.out)))?;
     ensure!(
         arguments.labels.is_none() || place.is_coco(),
         "--labels gives the ids of COCO results, so --out must end in .json"
     );
-    let mut site = Site::of(arguments.pools.as_deref(), target()?)?;
-    if arguments.pools.is_none() {
-        end_on_signals(site.after_signal())?;
-    }
-    let (source, columns) = block_in_place(|| arguments.source())?;
-    let images = block_in_place(|| Images::list(&source, &place, &Display::new()))?;
-    let is_new = place.is_new();
-    let base = block_in_place(|| place.open())?;
-    let answerer = || {
-        let answerer = nets::Answerer::open(&arguments, &base, images.count(), columns.as_ref())?;
-        ensure!(
-            !place.is_coco() || answerer.package.answer() == Answer::Objects,
-            "a .json file is for a detector's COCO results; for this model, let --out end in .jsonl, .csv or .parquet"
-        );
-        if let Some((given, packaged)) = arguments.white.zip(answerer.package.fit.white()) {
-            ensure!(
-                given == packaged,
-                "the package was made for the white {packaged}, not {given}; leave --white out"
-            );
-        }
-        let ids = arguments.coco_ids(&images, &answerer.package.classes)?;
-        Ok((answerer, ids))
+    let site = JobSite::of(&arguments.job, arguments.pools.as_deref(), &target()?)?;
+    let is_on_group = site.is_some() && arguments.pools.is_none();
+    let signals = Signals::listen()?;
+    let (prepared, _lock) = block_in_place(|| Prepared::of(&arguments, &place, is_on_group))?;
+    let prediction = &prepared.prediction;
+    signals.allow(if is_on_group {
+        signals::TIME_FOR_ADVICE
+    } else {
+        Duration::MAX
+    });
+    let ended = match &site {
+        None => local::run(prediction, &signals).await,
+        Some(site) => match site
+            .run(prediction.clone(), &prepared.places, arguments.output)
+            .await
+        {
+            Ok(None) => return Ok(()),
+            Ok(Some(view)) => published(&view)
+                .context("the build's results cannot be read; use the coordinators' version of imgcalc"),
+            Err(error) => failed_job(&error).and_then(published).ok_or(error),
+        },
     };
-    let answerer = block_in_place(answerer);
-    if answerer.is_err() && is_new {
-        block_in_place(|| Place::tidy(&base));
-    }
-    let (mut answerer, ids) = answerer?;
-    let columns = columns.filter(|own| answerer.takes(own));
-    let mut places = vec![source, base.url().into()];
-    places.extend(columns.iter().map(|own| own.url().into()));
-    let limits = answerer.faster.as_ref().map(|own| own.limits.digest());
-    let (nets, identity) = answerer.nets.clone();
-    let method = Method {
-        nets,
-        identity,
-        uncorrected: answerer.uncorrected,
-        package: answerer.package.clone(),
-        limits,
-        white: arguments.white,
-    };
-    let mut table = block_in_place(|| Table::open(place.clone(), base, images, method, &Display::new()))?;
-    columns.into_iter().for_each(|own| table.use_columns(own));
-    let mut rounds = Rounds::new(&mut table, &answerer);
-    if rounds.has_work() {
-        match block_in_place(|| site.fleet(&places))? {
-            Some(fleet) => fleet.serve(None, rounds.run(&mut site, &places[1])).await?,
-            None => rounds.run(&mut site, &places[1]).await?,
+    let published = ended.inspect_err(|error| {
+        let failed = failed_job(error);
+        // Otherwise the group goes on without this command.
+        if !is_on_group || failed.is_some() {
+            block_in_place(|| {
+                write_partial(match failed {
+                    Some(view) => Run::open(view.job.run()),
+                    None if site.is_some() && error.is::<Exit>() => Run::open_latest(&prediction.run),
+                    None => Run::open(&prediction.run),
+                })
+            });
+            if error.is::<Exit>() {
+                note!("{}", signals::STOPPED);
+            }
         }
-    }
-    let run = rounds.end();
-    let counts = block_in_place(|| table.write(ids.as_ref(), &Display::new()))?;
+    })?;
+    let table = block_in_place(|| TableSummary::load(&prepared.base, &published.summary))?;
     table
         .warnings
         .iter()
         .for_each(|warning| note!("warning: {warning}"));
-    let summary = summary::Summary::of(&place, &table, &answerer, counts, &run);
-    arguments.output.print(&summary, summary::Summary::text)?;
-    ensure!(summary.has_answers(), "no image could be used");
-    Ok(())
+    let summary = Summary::of(&place, table, &prepared.answerer, published.uncounted_seconds);
+    arguments.output.print(&summary, Summary::text)?;
+    summary.check_answers()
 }
 
-/// Every step can be interrupted, and the processes of this machine end with this one.
-fn end_on_signals(hint: &'static str) -> anyhow::Result<()> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-        note!("{hint}");
-        std::process::exit(Exit::INTERRUPTED.0.into());
-    });
-    Ok(())
+fn failed_job(error: &anyhow::Error) -> Option<&JobView> {
+    error.downcast_ref::<JobFailed>().map(|failed| &*failed.0)
 }
 
-impl Args {
-    fn coco_ids(&self, images: &Images, classes: &[String]) -> anyhow::Result<Option<CocoIds>> {
-        let Some(file) = &self.labels else {
-            return Ok(None);
-        };
-        let path = arguments::local(file)
-            .map_err(anyhow::Error::msg)
-            .context("--labels")?;
-        CocoIds::read(&path, images, classes)
-            .map(Some)
-            .with_context(|| format!("--labels {}", printable_path(&path)))
-    }
+fn published(view: &JobView) -> Option<Published> {
+    let JobWork::Prediction(prediction) = &view.job.work else {
+        return None;
+    };
+    prediction.published(&|task| view.ended(task), STEP_TASKS_MAX)
+}
 
-    /// The place of the original files, and any columns that were made of them.
-    fn source(&self) -> anyhow::Result<(String, Option<Converted>)> {
-        let source = match arguments::base(&self.source, "".as_ref())
-            .map_err(anyhow::Error::msg)
-            .context("the source")?
-        {
-            Location::Local(path) => {
-                let whole = path
-                    .canonicalize()
-                    .with_context(|| format!("cannot read {}", printable_path(&path)))?;
-                whole
-                    .to_str()
-                    .context("the path of the source is not UTF-8")?
-                    .to_string()
-            }
-            other => other.to_string(),
-        };
-        let open = |place: &str| Converted::open(&Base::open_existing(place)?, self.name.as_deref());
-        if let Some(place) = &self.columns {
-            return Ok((source, Some(open(place).context("--columns")?)));
-        }
-        if Base::open_existing(&source)
-            .is_ok_and(|base| imgcalc_data::dataset::names(&base).is_ok_and(|names| !names.is_empty()))
-        {
-            let columns = open(&source).context("the source is a base")?;
-            note!(
-                "the columns were made of {}, whose files get the rows",
-                printable(&columns.source)
-            );
-            return Ok((columns.source.clone(), Some(columns)));
-        }
-        ensure!(self.name.is_none(), "--name needs --columns");
-        Ok((source, None))
+fn write_partial(run: anyhow::Result<Run>) {
+    match run.and_then(|run| run.write_partial(None)) {
+        Ok(Some((place, rows))) => note!("the rows so far are in {place}: {}", grouped(rows)),
+        Ok(None) => {}
+        Err(error) => note!("warning: the partial table was not written: {error:#}"),
     }
 }

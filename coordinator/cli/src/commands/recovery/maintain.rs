@@ -55,11 +55,7 @@ pub(crate) async fn backup(arguments: FileArgs, target: &Target) -> anyhow::Resu
     };
     local_files::write(&arguments.file, &backup::seal(&state))?;
     note!("saved {} to {}", summary(&state), arguments.file.display());
-    let bases: BTreeSet<&str> = state
-        .builds()
-        .values()
-        .map(|state| state.build.base.as_str())
-        .collect();
+    let bases: BTreeSet<&str> = state.searches().map(|(_, build)| build.base.as_str()).collect();
     for base in bases {
         note!("datasets and weights are not in the backup; they stay in {base}");
     }

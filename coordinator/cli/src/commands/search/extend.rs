@@ -1,7 +1,7 @@
 //! `imgcalc extend`: gives a build or its search a larger budget, or lets more of its trials run concurrently.
 
-use crate::run::amendment::{HowArgs, amend};
-use anyhow::bail;
+use crate::run::amendment::{HowArgs, amend, raise_job_budget};
+use anyhow::{Context, bail};
 use imgcalc_client::target::Target;
 use imgcalc_planning::budget::Limit;
 use imgcalc_planning::build::Amendment;
@@ -35,7 +35,14 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let mut source = target.source().await?;
-    let id = source.find(Some(&arguments.build)).await?;
+    let build = source.find_any(Some(&arguments.build)).await?;
+    let id = build.id;
+    if let Some(job) = build.job {
+        let limit = arguments
+            .budget
+            .with_context(|| format!("build {id} is a {}, so only --budget extends it", job.kind))?;
+        return raise_job_budget(source, &id, limit, &arguments.how, target).await;
+    }
     let before = source.view(&id).await?;
     let more = Budget {
         trainings: arguments.trainings,

@@ -222,10 +222,10 @@ impl Args {
             spec,
             ..BuildArgs::default()
         };
+        let file = spec_file::read(&build.spec)?;
         let view = if self.site.is_here() {
-            to_end(&build, &self.what(), target).await?
+            to_end(&file, &build, &self.what(), target).await?
         } else {
-            let file = spec_file::read(&build.spec)?;
             on_group(
                 &file,
                 &build,

@@ -1,10 +1,11 @@
 //! `imgcalc submit`: submits a build to a group of coordinators and their workers.
 
-use crate::run::build::{note_kept_budget, read_spec};
+use crate::run::build::note_kept_budget;
 use crate::show::answer::AnswerArgs;
 use crate::show::watch::watched;
 use imgcalc_client::recorded::{self};
 use imgcalc_client::source::Source;
+use imgcalc_client::spec_file::{self, AnySpec, SpecFile};
 use imgcalc_client::submit::submit;
 use imgcalc_client::target::Target;
 use imgcalc_planning::budget::Limit;
@@ -13,7 +14,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Build spec, a TOML file; the workers must be able to reach its base.
+    /// The spec of a search, a prediction or a conversion: a TOML file. The workers must reach the places that it names.
     spec: PathBuf,
     /// Priority of the build; builds with higher priority get workers first.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
@@ -35,15 +36,34 @@ pub(crate) struct Args {
     answer: AnswerArgs,
 }
 
-pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    if !arguments.wait {
-        arguments.answer.refuse_report_without_wait()?;
+impl Args {
+    pub(crate) fn read_spec(&self) -> anyhow::Result<AnySpec> {
+        if !self.wait {
+            self.answer.refuse_report_without_wait()?;
+        }
+        spec_file::read_any(&self.spec, self.budget)
     }
-    let file = read_spec(&arguments.spec, arguments.budget)?;
+
+    /// These arguments as options of `predict` or `convert`. Fails without a group.
+    pub(crate) async fn job_options(&self, target: &Target) -> anyhow::Result<Vec<String>> {
+        anyhow::ensure!(
+            self.profile.is_none() && self.hardware.is_none(),
+            "--profile and --hardware are only for searches; leave them out"
+        );
+        target.group().await?;
+        // With a priority, the job goes to the coordinator even if only the data directory names it.
+        let mut options = vec![format!("--priority={}", self.priority)];
+        options.extend(self.answer.for_job()?.is_json().then(|| "--json".to_string()));
+        options.extend((!self.wait).then(|| "--detach".to_string()));
+        Ok(options)
+    }
+}
+
+pub(crate) async fn run(arguments: Args, file: &SpecFile, target: &Target) -> anyhow::Result<()> {
     let group = target.group().await?;
     let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
     let (id, known) = submit(
-        &file,
+        file,
         arguments.hardware,
         None,
         recorded,
@@ -54,7 +74,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     .await?;
     if known {
         note!("build {id} already exists; it will continue unless it has ended");
-        note_kept_budget(&file, &Source::Running(group.clone()).view(&id).await?.build);
+        note_kept_budget(file, &Source::Running(group.clone()).view(&id).await?.build);
     } else {
         note!("submitted build {id}");
     }

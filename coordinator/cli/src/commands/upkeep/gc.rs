@@ -4,10 +4,11 @@ use crate::run::space::{self, Delete, Part, ago};
 use crate::show::output;
 use anyhow::Context;
 use imgcalc_client::data_dir::DataDir;
+use imgcalc_client::listed::ListedBuild;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::pool_of;
 use imgcalc_data::Base;
-use imgcalc_data::space::{Case, Needs, delete};
+use imgcalc_data::space::{Case, delete};
 use imgcalc_program::note;
 use serde_json::json;
 use std::ffi::OsStr;
@@ -71,12 +72,13 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         }
         all.push((url, space::parts(&unused)));
     }
-    let needs = match target.is_local() {
-        true => target.needs().await?,
-        false => None,
+    let builds = if target.is_local() && target.has_ledger()? {
+        Some(target.source().await?.builds().await?)
+    } else {
+        None
     };
-    let files = unused_files(&target.data_dir, needs.as_ref(), ago(arguments.older_than));
-    if needs.is_some() || !files.is_empty() {
+    let files = unused_files(&target.data_dir, builds.as_deref(), ago(arguments.older_than));
+    if builds.is_some() || !files.is_empty() {
         if arguments.delete.yes {
             files.iter().try_for_each(|(path, _)| space::delete_file(path))?;
         }
@@ -103,8 +105,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 /// Logs of workers that a scaler has started, and logs and reports of builds that are no longer in the ledger, with their
-/// sizes. Removing a build deletes its log only on the leader. `needs` comes from the ledger in this directory.
-fn unused_files(data_dir: &DataDir, needs: Option<&Needs>, before_ms: u64) -> Vec<(PathBuf, u64)> {
+/// sizes. Removing a build deletes its log only on the leader. `builds` are those of the ledger in this directory.
+fn unused_files(data_dir: &DataDir, builds: Option<&[ListedBuild]>, before_ms: u64) -> Vec<(PathBuf, u64)> {
     let folders = [data_dir.logs(), data_dir.reports()];
     let entries = folders
         .iter()
@@ -114,13 +116,13 @@ fn unused_files(data_dir: &DataDir, needs: Option<&Needs>, before_ms: u64) -> Ve
         let name = path.file_stem().and_then(OsStr::to_str).unwrap_or_default();
         let digits = name.rsplit_once('-').map_or("", |(_, digits)| digits);
         let is_build = digits.len() == 8 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let is_removed = |needs: &Needs| is_build && needs.builds.iter().all(|build| build.build != name);
+        let is_removed = |builds: &[ListedBuild]| is_build && builds.iter().all(|build| build.id.0 != name);
         // The name of a user's `sales-20240131.log` looks like that of a build, so the contents must agree.
         if path == data_dir.logs().join(format!("{name}.log")) {
-            pool_of(name).is_some() || (needs.is_some_and(is_removed) && start_has(path, "Z coordinator: "))
+            pool_of(name).is_some() || (builds.is_some_and(is_removed) && start_has(path, "Z coordinator: "))
         } else {
             path == data_dir.reports().join(format!("{name}.html"))
-                && needs.is_some_and(is_removed)
+                && builds.is_some_and(is_removed)
                 && start_has(path, ": image formats</title>")
         }
     };

@@ -11,7 +11,7 @@ use imgcalc_coordinator::view::Removal;
 use imgcalc_data::Base;
 use imgcalc_data::space::Contents;
 use imgcalc_planning::build::BuildId;
-use imgcalc_program::note;
+use imgcalc_program::{note, printable};
 use imgcalc_shared::dataset::name_key;
 use imgcalc_shared::model::model_name_key;
 use imgcalc_shared::net::{script_name_key, weights_name_key};
@@ -77,7 +77,15 @@ async fn remove_builds(builds: &[String], delete: Delete, target: &Target) -> an
     let mut source = target.owner().await?;
     let mut ids = BTreeSet::new();
     for build in builds {
-        ids.insert(source.find(Some(build)).await?);
+        let build = source.find_any(Some(build)).await?;
+        if let Some(job) = &build.job {
+            note!(
+                "{} and all else that {} has written stay",
+                printable(&job.out),
+                build.id
+            );
+        }
+        ids.insert(build.id);
     }
     let ids: Vec<BuildId> = ids.into_iter().collect();
     let before = source.needs().await?;

@@ -13,7 +13,10 @@ fn fits(given: &Problem, task: usize, at: usize) -> bool {
             .hardware
             .as_ref()
             .is_none_or(|class| **class == *worker.hardware)
-        && worker.base.as_ref().is_none_or(|base| *base == ready.base)
+        && worker
+            .base
+            .as_ref()
+            .is_none_or(|base| Some(base) == ready.base.as_ref())
         && !given.excluded.contains(&(task, at))
 }
 
@@ -79,7 +82,7 @@ fn any_problem() -> impl Strategy<Value = Problem> {
         served,
     });
     let task = (0..4usize, 0..9u32, 0..4u8, 0..8u8).prop_map(|(build, path, kind, parent)| Ready {
-        base: if kind == 1 { "c".into() } else { "b".into() },
+        base: Some(if kind == 1 { "c".into() } else { "b".into() }),
         parent: (parent > 3).then(|| id(parent)),
         family: (parent > 1).then(|| family("1x1-b8")),
         ..match kind {

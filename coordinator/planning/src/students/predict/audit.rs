@@ -1,7 +1,7 @@
 //! Checks the students of a package against the images of a table that the model has answered too.
 
 use imgcalc_shared::package::Students;
-use imgcalc_shared::predict::Round;
+use imgcalc_shared::predict::{Round, Tally};
 
 use crate::confirm::binomial;
 
@@ -10,53 +10,31 @@ const Z_ALARM: f64 = 4.0;
 
 /// What the audit holds against a package's students, if they clearly pass one of their limits in one round, or in all up to one.
 pub fn alarm(students: &Students, names: &[String], rounds: &[Round]) -> Option<String> {
-    // For each limit, the class that it is about, and what it is called. `None` stands for any object.
-    let mut recalls: Vec<(Option<u16>, f64)> = students
-        .protected
-        .iter()
-        .map(|&(class, recall)| (Some(class), recall))
-        .collect();
-    recalls.extend(students.recall.map(|recall| (None, recall)));
-    let mut totals = vec![[0, 0]; recalls.len() + 1];
-    for Round { findings, .. } in rounds {
-        let images = || {
-            findings
-                .classes
-                .iter()
-                .zip(findings.guesses.iter().map(|guess| &guess.classes))
-        };
-        for (at, total) in totals.iter_mut().enumerate() {
-            let (own, limit, what) = match recalls.get(at) {
-                Some(&(class, recall)) => {
-                    let has = |classes: &Vec<u16>| {
-                        class.map_or(!classes.is_empty(), |class| classes.contains(&class))
-                    };
-                    let had = || images().filter(|(before, _)| has(before));
-                    let name = |class: u16| {
-                        names
-                            .get(usize::from(class))
-                            .cloned()
-                            .unwrap_or(class.to_string())
-                    };
-                    let what = class.map_or("images with objects".into(), |class| {
-                        format!("images of “{}”", name(class))
-                    });
-                    (
-                        [had().filter(|(_, after)| !has(after)).count(), had().count()],
-                        1.0 - recall,
-                        what,
-                    )
-                }
-                None => {
-                    let changed = images().filter(|(before, after)| before != after).count();
-                    ([changed, images().count()], students.changes_max, "images".into())
-                }
-            };
-            *total = [total[0] + own[0], total[1] + own[1]];
-            for [changed, all] in [own, *total] {
-                if 1.0 - binomial::upper((all - changed) as f64, all as f64, Z_ALARM) > limit {
+    let mut totals = vec![Tally::default(); students.protected.len() + 2];
+    for round in rounds {
+        let audit = &round.findings.audit;
+        // Each limit has its counts, the share that may change, and its images in words.
+        let classes = students.protected.iter().map(|&(class, recall)| {
+            let name = names
+                .get(usize::from(class))
+                .cloned()
+                .unwrap_or(class.to_string());
+            (audit.of_class(class), 1.0 - recall, format!("images of “{name}”"))
+        });
+        let objects = students
+            .recall
+            .map(|recall| (audit.with_objects, 1.0 - recall, "images with objects".into()));
+        let limits = classes
+            .chain(objects)
+            .chain([(audit.all, students.changes_max, "images".into())]);
+        for ((tally, limit, what), total) in limits.zip(&mut totals) {
+            total.add(tally);
+            for Tally { images, changed } in [tally, *total] {
+                if changed > 0
+                    && 1.0 - binomial::upper((images - changed) as f64, images as f64, Z_ALARM) > limit
+                {
                     return Some(format!(
-                        "the package's students changed the answers to {changed} of {all} audited {what}, and their limit is {:.1} %. \
+                        "the package's students changed the answers to {changed} of {images} audited {what}, and their limit is {:.1} %. \
                          These images differ from those of its search; --faster with the model itself learns from them",
                         100.0 * limit
                     ));

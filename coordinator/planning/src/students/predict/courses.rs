@@ -7,8 +7,8 @@ use imgcalc_shared::task::{Backbone, Input, Lesson, Lessons, Start, TaskId, Trai
 
 use super::guesses::Guesses;
 use super::{Job, Next};
-use crate::confirm::faster::Student;
-use crate::confirm::faster::recipe::{self, BATCH};
+use crate::students::Student;
+use crate::students::recipe::{self, BATCH};
 
 /// More epochs teach a small net, and a pretrained one, nothing more.
 const SMALL_EPOCHS: u32 = 80;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use imgcalc_shared::model::Calibration;
-use imgcalc_shared::predict::{Findings, Gate, Guess, Round, Sampling, Spent, Stage};
+use imgcalc_shared::predict::{Findings, Gate, Guess, Round, Sampling, Spent, Stage, first_recent_sample};
 use serde::Serialize;
 
 use super::Job;
@@ -76,7 +76,7 @@ impl Rare {
             Scope::All => "any answer".into(),
         };
         format!(
-            "only {} of {} random images have {what}, so a proof of that recall would need most of the images; a lower --recall needs fewer",
+            "only {} of {} random images have {what}, so a proof of that recall would need too many images; a lower --recall needs fewer",
             self.found, self.among
         )
     }
@@ -131,7 +131,7 @@ fn guesses_for_errors(findings: &Findings) -> Vec<Guess> {
     guesses
 }
 
-/// A student's guesses on its validation, and in its proofs among these rounds.
+/// A student's guesses on its validation, and in its recent proofs among these rounds.
 fn earlier_guesses<'a>(job: &Job, rounds: &'a [Round], student: &Gate) -> Guesses<'a> {
     let validation = rounds.iter().find_map(|round| {
         let Stage::Learn(courses) = &round.stage else {
@@ -146,9 +146,12 @@ fn earlier_guesses<'a>(job: &Job, rounds: &'a [Round], student: &Gate) -> Guesse
         let taught = rounds.iter().find(|round| round.findings.lessons == *lessons)?;
         Some(taught.findings.classes.iter().zip(&learned.guesses))
     });
-    let proofs = rounds
-        .iter()
-        .filter(|round| proved_gate(round).is_some_and(|gate| gate.student == student.student));
+    let first_recent = first_recent_sample(rounds);
+    let proofs = rounds.iter().enumerate().filter_map(|(position, round)| {
+        let gate = proved_gate(round)?;
+        let counts = position >= first_recent || gate.sampling.is_none();
+        (counts && gate.student == student.student).then_some(round)
+    });
     Guesses::new(
         job,
         validation

@@ -2,16 +2,11 @@
 
 mod simulated;
 
-use std::cell::Cell;
-
 use imgcalc_shared::package::Students;
-use imgcalc_shared::predict::{Findings, Guess};
-use imgcalc_shared::task::{Outcome, Task};
+use imgcalc_shared::predict::{Findings, Guess, for_planner};
 use serde_json::json;
 
 use super::*;
-use crate::build::{Amendment, Build};
-use crate::plan::Timeline;
 use simulated::{COMMAND, DRAW, Folder, START, Setting, ended, setting};
 
 fn rare(share: f64, separation: f32) -> Setting {
@@ -195,34 +190,14 @@ fn added_files_get_their_own_sample_and_the_earlier_student() {
 #[test]
 fn sixty_four_workers_are_forty_times_as_fast_as_one_on_ten_million_images() {
     let folder = ended(&setting(10_000_000, &[0.1; 10], 1.3, 0.05), 0);
-    let seconds = |workers: usize| {
+    let seconds = |workers: u64| {
         let of_round = |(next, round): (&Next, &Round)| {
-            let step = next.stage.step();
-            let files = next.images as usize;
-            let units = files.div_ceil(next.stage.unit_files(files, next.seconds)).max(1);
-            let mut build = Build::of_table("file:///table", "file:///base").unwrap();
-            build.amend(&Amendment::Convert {
-                out: String::new(),
-                request: String::new(),
-                step,
-                tasks: step.tasks(units),
-                run: None,
-            });
-            let done = Cell::new(0);
-            let run = |task: &Task| {
-                let Task::Convert(task) = task else {
-                    panic!("{task}")
-                };
-                let own = task.portion.run_of(units).len();
-                done.set(done.get() + own);
-                (
-                    Outcome::Converted,
-                    round.findings.seconds * own as f64 / units as f64,
-                )
-            };
-            let length = Timeline::of(&build, workers, &run, &|| false).unwrap().length();
-            assert_eq!(done.get(), units);
-            length + START + DRAW * 1e7
+            // A training is one unit. Other units have at least the 64 images of a lesson.
+            let units = next
+                .images
+                .div_ceil(64)
+                .clamp(1, crate::job::STEP_TASKS_MAX.into());
+            round.findings.seconds * units.div_ceil(workers) as f64 / units as f64 + START + DRAW * 1e7
         };
         COMMAND * 1e7 + folder.nexts.iter().zip(&folder.rounds).map(of_round).sum::<f64>()
     };
@@ -238,20 +213,23 @@ fn sixty_four_workers_are_forty_times_as_fast_as_one_on_ten_million_images() {
 #[test]
 fn the_audit_s_alarm_needs_clear_evidence_from_one_round_or_from_all() {
     let students: Students = serde_json::from_value(json!({"keeps": [1], "threshold": 0.5, "changes_max": 0.05, "takes_converted": false, "protected": [[1, 0.8]]})).unwrap();
-    let round = |images: usize, class: u16, changed: usize| Round {
-        stage: Stage::Package,
-        limits: None,
-        listing: Digest::of(b""),
-        findings: Findings {
-            classes: vec![vec![class]; images],
-            guesses: (0..images)
-                .map(|at| Guess {
-                    confidence: 1.0,
-                    classes: vec![if at < changed { 2 } else { class }],
-                })
-                .collect(),
-            ..Findings::default()
-        },
+    let round = |images: usize, class: u16, changed: usize| {
+        Round {
+            stage: Stage::Package,
+            limits: None,
+            listing: Digest::of(b""),
+            findings: Findings {
+                classes: vec![vec![class]; images],
+                guesses: (0..images)
+                    .map(|at| Guess {
+                        confidence: 1.0,
+                        classes: vec![if at < changed { 2 } else { class }],
+                    })
+                    .collect(),
+                ..Findings::default()
+            },
+        }
+        .with_counted_audits()
     };
     let alarm = |rounds: &[Round]| alarm(&students, &["a".into(), "b".into()], rounds);
     assert_eq!(alarm(&[round(1000, 0, 65), round(0, 0, 0), round(3, 1, 3)]), None);
@@ -263,4 +241,62 @@ fn the_audit_s_alarm_needs_clear_evidence_from_one_round_or_from_all() {
     assert!(alarm(&vec![round(10, 0, 2); 10]).is_some());
     let rounds = [round(1000, 0, 0), round(3, 1, 3), round(3, 1, 3), round(3, 1, 3)];
     assert!(alarm(&rounds).unwrap().contains("9 of 9 audited images of “b”"));
+}
+
+#[test]
+fn the_rounds_of_a_billion_images_and_of_a_hundred_runs_stay_small_and_give_the_same_proof() {
+    let folder = ended(&setting(1_000_000_000, &[0.6, 0.4], 2.0, 0.05), 0);
+    assert!(
+        folder.stages().ends_with("Learn Prove Cascade"),
+        "{}",
+        folder.stages()
+    );
+    let (_, samples) = folder.nexts.split_last().unwrap();
+    assert!(samples.iter().all(|next| next.images <= 120_000));
+    let mut rounds = folder.rounds.clone();
+    // Unlike workers, the simulation lists the classes of a cascade's images.
+    rounds.last_mut().unwrap().findings.classes.clear();
+    let daily = rounds[rounds.len() - 2..].to_vec();
+    for day in 0..100 {
+        rounds.extend(daily.iter().map(|round| Round {
+            listing: Digest::of_value(&day),
+            ..round.clone()
+        }));
+    }
+    let listing = rounds.pop().unwrap().listing;
+    let shortened = for_planner(rounds.clone(), None);
+    let bytes = serde_json::to_vec(&shortened).unwrap().len();
+    assert!(bytes < 2 << 20, "{bytes}");
+    let last_proof = |rounds: &[Round]| {
+        Proof::of(
+            &Job {
+                rounds,
+                listing,
+                ..folder.job()
+            },
+            rounds.len() - 1..rounds.len(),
+        )
+        .unwrap()
+    };
+    assert_eq!(last_proof(&shortened), last_proof(&rounds));
+}
+
+#[test]
+fn limits_that_mean_the_same_have_the_released_digest_of_their_usual_spelling() {
+    let digest = |lose, protect: Option<&[u16]>, recall| {
+        Limits {
+            lose,
+            protect: protect.map(Vec::from),
+            recall,
+        }
+        .digest()
+    };
+    let released = Digest::of(br#"{"lose":0.05,"protect":[1,2],"recall":null}"#);
+    assert_eq!(digest(0.05, Some(&[1, 2]), None), released);
+    assert_eq!(digest(0.05, Some(&[2, 1, 2]), Some(0.8)), released);
+    assert_ne!(digest(0.05, Some(&[1, 2]), Some(0.9)), released);
+    assert_eq!(digest(0.007, None, Some(0.0)), digest(0.7 / 100.0, None, None));
+    // A large loss lowers the default recall of classes that are not named.
+    assert_eq!(digest(0.15, Some(&[]), Some(0.7)), digest(0.15, Some(&[]), None));
+    assert_ne!(digest(0.15, Some(&[]), Some(0.8)), digest(0.15, Some(&[]), None));
 }

@@ -134,7 +134,10 @@ class Client:
 
 
 class Build:
-    """One build. Nothing is cached: every method asks the server."""
+    """One build. Nothing is cached: every method asks the server.
+
+    A prediction or a conversion has only `status`, `wait`, `log`, `pause`, `resume` and `cancel`.
+    """
 
     def __init__(self, client: Client, id: str):
         self._client = client
@@ -155,11 +158,13 @@ class Build:
                 status = self.status()
                 if progress:
                     left = f", about {status['seconds_left']:.0f} s left" if status["seconds_left"] else ""
-                    line = f"{self.id}: {status['tasks_done']}/{status['tasks_expected']} tasks{left}"
+                    line = f"{self.id}: {_progress(status)}{left}"
                     print("\r" + line.ljust(len(shown)), end="", file=sys.stderr, flush=True)
                     shown = line
                 if status["state"] == "refused":
                     raise BuildError(f"build {self.id} cannot be done: {status['refused']}")
+                if status["state"] in ("failed", "stopped"):
+                    raise BuildError(f"build {self.id} has {status['state']}: {status['reason']}")
                 if status["state"] == "cancelled":
                     raise BuildError(f"build {self.id} was cancelled")
                 if status["state"] not in _OPEN:
@@ -188,6 +193,8 @@ class Build:
         `imgcalc.Dataset(…, format=build.confirmation()["format"]["name"])` reads the images in its format.
         """
         status = self.status()
+        if "kind" in status:
+            raise BuildError(f"build {self.id} is a {status['kind']}, not a search")
         if status["confirmation"] is None:
             raise BuildError(f"build {self.id} has no finished confirmation; call confirm() and wait() first")
         return {"build": status["build"], **status["confirmation"], "lead": status["lead"]}
@@ -299,6 +306,13 @@ def _installed() -> pathlib.Path | str:
     """The program in the same environment as this Python, or else the one in PATH."""
     program = pathlib.Path(sys.executable).with_name("imgcalc")
     return program if program.exists() else "imgcalc"
+
+
+def _progress(status: dict) -> str:
+    if "kind" not in status:
+        return f"{status['tasks_done']}/{status['tasks_expected']} tasks"
+    total = "" if status["images_total"] is None else f" of {status['images_total']:,}"
+    return f"{status['step']}, {status['images']:,}{total} images"
 
 
 def _quoted(name: str) -> str:

@@ -36,6 +36,9 @@ def predict(
         table = pandas.read_parquet("answers.parquet")
         imgcalc.predict("scans", model="detector.onnx", out="results.json", labels="annotations.json", white=4095)
 
+    With `to` and `detach=True`, it returns what `--detach --json` prints as soon as the build is submitted, and the group writes the table.
+    An interrupted call leaves its answers so far in a partial table, and the same call continues.
+
     With `progress`, its progress and warnings go to `sys.stderr`. `program` is the path of `imgcalc`; the default is the one
     installed with this package, or else the one in PATH.
     """
@@ -58,8 +61,9 @@ def _run(command: list[str], progress: bool) -> dict[str, Any]:
         try:
             said, summary = _read(process.stdout or (), progress)
         except BaseException:
-            # Unlike a kill, this lets it end the workers of `pools`.
+            # Unlike a kill, this lets it write the partial table, say where that is, and end the workers of `pools`.
             process.terminate()
+            _read(process.stdout or (), progress)
             raise
     if process.returncode != 0:
         errors = [at for at, line in enumerate(said) if line.startswith("error: ")]

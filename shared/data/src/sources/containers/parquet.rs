@@ -3,6 +3,7 @@
 
 mod boxes;
 mod records;
+pub(super) mod stream;
 
 pub(crate) use boxes::BoxColumns;
 pub(crate) use records::{each_file, headings, is_plain_table};
@@ -21,7 +22,7 @@ use imgcalc_program::printable;
 use parquet::basic::{Compression, ConvertedType, Type};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::DataType;
-use parquet::file::reader::{ChunkReader, FileReader, Length, SerializedFileReader};
+use parquet::file::reader::{ChunkReader, FileReader, Length, RowGroupReader, SerializedFileReader};
 use parquet::schema::types::ColumnDescriptor;
 use std::io::{Seek, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -55,17 +56,13 @@ pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: Room<'_>) -> any
         if let Some(column) = column {
             file.images(column, opener, room, &mut images)?;
             ensure!(images.len() == cells.rows.len(), "its columns differ in length");
-            let inner = cells
-                .headings
-                .iter()
-                .position(|heading| *heading == file.heading(column) + ".path");
-            let beside = (0..cells.headings.len()).filter(|&at| FILES.contains(&&*cells.key(at)));
+            let (inner, beside) = file.path_columns(column, &cells);
             let is_filled = |at: &usize| cells.column(*at).any(|cell| !cell.is_empty());
             let path = inner.into_iter().chain(beside).find(is_filled).or(inner);
-            for ((name, _), row) in images.iter_mut().zip(&cells.rows) {
-                let file = path.map_or(String::new(), |path| row[path].replace('\\', "/"));
+            for (number, ((name, _), row)) in images.iter_mut().zip(&cells.rows).enumerate() {
+                let file = path.map_or("", |path| &row[path]);
                 room.hold(4 * file.len() as u64)?;
-                *name = format!("{name} {}", printable(last(&file))).trim_end().into();
+                *name = row_name(number, file);
             }
             cells.files = path;
         }
@@ -182,7 +179,7 @@ impl File {
         for group in 0..self.0.num_row_groups() {
             opener.go_on(images.len())?;
             let group = self.0.get_row_group(group)?;
-            let mut push = |blob: Blob| images.push((format!("row {}", images.len()), blob));
+            let mut push = |blob: Blob| images.push((String::new(), blob));
             if !opener.spool.wants_images() {
                 let rows = group.metadata().num_rows().max(0) as u64;
                 let bytes = group.metadata().column(number).compressed_size().max(0) as u64 / rows.max(1);
@@ -209,74 +206,25 @@ impl File {
     }
 
     fn cells(&self, room: Room<'_>) -> anyhow::Result<Cells> {
-        let is_plain = |column: &ColumnDescriptor| {
-            !is_binary(column) && !matches!(column.physical_type(), Type::INT96 | Type::FIXED_LEN_BYTE_ARRAY)
-        };
-        let numbers = Vec::from_iter(
-            self.columns()
-                .filter(|(_, column)| is_plain(column))
-                .map(|(number, _)| number),
-        );
+        let numbers = self.plain_columns();
         room.hold(self.rows() as u64 * (ROW_BYTES + CELL_BYTES * numbers.len() as u64))?;
         let mut cells = Cells::headed(numbers.iter().map(|&number| self.heading(number)).collect());
         let boxes = BoxColumns::of(self, &cells.headings);
         for group in 0..self.0.num_row_groups() {
             let group = self.0.get_row_group(group)?;
-            // Pages and lists are unpacked whole, before their values can be counted.
-            for column in group.metadata().columns() {
-                let growth = column
-                    .uncompressed_size()
-                    .saturating_sub(column.compressed_size())
-                    .max(0) as u64;
-                let in_lists = column
-                    .num_values()
-                    .saturating_sub(group.metadata().num_rows())
-                    .max(0) as u64;
-                room.budget.check_memory(
-                    room.name,
-                    in_lists.saturating_mul(VALUE_BYTES).saturating_add(growth),
-                )?;
-            }
+            check_memory(&*group, room)?;
             let mut rows = vec![StringRecord::new(); group.metadata().num_rows() as usize];
             for (at, &number) in numbers.iter().enumerate() {
                 let is_whole = boxes.as_ref().is_some_and(|boxes| boxes.contains(at));
                 let bytes_max = if is_whole { usize::MAX } else { CELL_BYTES_MAX };
-                let (mut rest, column) = (rows.iter_mut(), &self.column(number));
-                let mut push = |values: Vec<String>| {
-                    let cell = values.join("|");
-                    room.unpack(cell.len() as u64)?;
-                    room.hold(2 * cell.len().min(bytes_max) as u64)?;
-                    let row = rest.next().context("its columns differ in length")?;
-                    row.push_field(cell[..cell.floor_char_boundary(bytes_max)].trim());
+                let mut rest = rows.iter_mut();
+                self.each_cell(&*group, number, bytes_max, room, |cell| {
+                    room.hold(2 * cell.len() as u64)?;
+                    rest.next()
+                        .context("its columns differ in length")?
+                        .push_field(cell);
                     Ok(())
-                };
-                match group.get_column_reader(number)? {
-                    ColumnReader::BoolColumnReader(reader) => {
-                        each_row(reader, column, |row| push(texts(row)))
-                    }
-                    ColumnReader::Int32ColumnReader(reader) => {
-                        each_row(reader, column, |row| push(texts(row)))
-                    }
-                    ColumnReader::Int64ColumnReader(reader) => {
-                        each_row(reader, column, |row| push(texts(row)))
-                    }
-                    ColumnReader::FloatColumnReader(reader) => {
-                        each_row(reader, column, |row| push(texts(row)))
-                    }
-                    ColumnReader::DoubleColumnReader(reader) => {
-                        each_row(reader, column, |row| push(texts(row)))
-                    }
-                    ColumnReader::ByteArrayColumnReader(reader) => each_row(reader, column, |row| {
-                        room.budget
-                            .check_memory(room.name, row.iter().map(|text| 2 * text.len() as u64).sum())?;
-                        push(
-                            row.iter()
-                                .map(|text| String::from_utf8_lossy(text.data()).into())
-                                .collect(),
-                        )
-                    }),
-                    _ => bail!("it is damaged"),
-                }?;
+                })?;
                 ensure!(rest.next().is_none(), "its columns differ in length");
             }
             cells.rows.extend(rows);
@@ -287,6 +235,60 @@ impl File {
             .map(|heading| self.class_names(heading))
             .collect();
         Ok(cells)
+    }
+
+    /// The numbers of the columns whose values can be shown as text.
+    fn plain_columns(&self) -> Vec<usize> {
+        let is_plain = |column: &ColumnDescriptor| {
+            !is_binary(column) && !matches!(column.physical_type(), Type::INT96 | Type::FIXED_LEN_BYTE_ARRAY)
+        };
+        Vec::from_iter(
+            self.columns()
+                .filter(|(_, column)| is_plain(column))
+                .map(|(number, _)| number),
+        )
+    }
+
+    /// The positions of the headings under which the images of a column may have their paths: that in its own group, and the others.
+    fn path_columns(&self, image_column: usize, cells: &Cells) -> (Option<usize>, Vec<usize>) {
+        let heading = self.heading(image_column) + ".path";
+        let inner = cells.headings.iter().position(|other| *other == heading);
+        let beside = (0..cells.headings.len()).filter(|&at| FILES.contains(&&*cells.key(at)));
+        (inner, beside.filter(|&at| Some(at) != inner).collect())
+    }
+
+    /// Calls `take` with the text of each row of a plain column.
+    fn each_cell(
+        &self,
+        group: &dyn RowGroupReader,
+        number: usize,
+        bytes_max: usize,
+        room: Room<'_>,
+        mut take: impl FnMut(&str) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let column = &self.column(number);
+        let mut push = |values: Vec<String>| {
+            let cell = values.join("|");
+            room.unpack(cell.len() as u64)?;
+            take(cell[..cell.floor_char_boundary(bytes_max)].trim())
+        };
+        match group.get_column_reader(number)? {
+            ColumnReader::BoolColumnReader(reader) => each_row(reader, column, |row| push(texts(row))),
+            ColumnReader::Int32ColumnReader(reader) => each_row(reader, column, |row| push(texts(row))),
+            ColumnReader::Int64ColumnReader(reader) => each_row(reader, column, |row| push(texts(row))),
+            ColumnReader::FloatColumnReader(reader) => each_row(reader, column, |row| push(texts(row))),
+            ColumnReader::DoubleColumnReader(reader) => each_row(reader, column, |row| push(texts(row))),
+            ColumnReader::ByteArrayColumnReader(reader) => each_row(reader, column, |row| {
+                room.budget
+                    .check_memory(room.name, row.iter().map(|text| 2 * text.len() as u64).sum())?;
+                push(
+                    row.iter()
+                        .map(|text| String::from_utf8_lossy(text.data()).into())
+                        .collect(),
+                )
+            }),
+            _ => bail!("it is damaged"),
+        }
     }
 
     /// The Hub's description of the columns.
@@ -312,6 +314,30 @@ impl File {
             .into_iter()
             .find_map(|names| serde_json::from_value(names.clone()).ok())
     }
+}
+
+fn row_name(number: usize, path: &str) -> String {
+    let file = printable(last(&path.replace('\\', "/")));
+    format!("row {number} {file}").trim_end().into()
+}
+
+/// Pages and lists are unpacked whole, before their values can be counted.
+fn check_memory(group: &dyn RowGroupReader, room: Room<'_>) -> anyhow::Result<()> {
+    for column in group.metadata().columns() {
+        let growth = column
+            .uncompressed_size()
+            .saturating_sub(column.compressed_size())
+            .max(0) as u64;
+        let in_lists = column
+            .num_values()
+            .saturating_sub(group.metadata().num_rows())
+            .max(0) as u64;
+        room.budget.check_memory(
+            room.name,
+            in_lists.saturating_mul(VALUE_BYTES).saturating_add(growth),
+        )?;
+    }
+    Ok(())
 }
 
 fn is_binary(column: &ColumnDescriptor) -> bool {

@@ -1,6 +1,7 @@
-//! Lists tar files, which include WebDataset's shards.
+//! Lists and streams tar files, which include WebDataset's shards.
 
-use super::{Member, Opener, Room, SMALL_BYTES_MAX, TEXT_BYTES_MAX, shards};
+use super::stream::ArchiveFile;
+use super::{LINK, Member, Opener, Room, SMALL_BYTES_MAX, TEXT_BYTES_MAX, TRUNCATED, shards};
 use crate::files::image_file;
 use crate::sources::blob::{Blob, Place};
 use crate::sources::names::ends_in;
@@ -12,6 +13,19 @@ use tar::{Archive, Entries, Entry};
 
 /// Maximum size of the headers of a member, with its name. The library reads them into memory.
 const HEADERS_BYTES_MAX: u64 = 1 << 20;
+
+const BLOCK_BYTES: u64 = 512;
+
+/// The oldest format has no magic.
+pub(super) fn has_magic(start: &[u8]) -> bool {
+    start.get(257..262) == Some(b"ustar")
+}
+
+/// A tar file ends with blocks of zeros. Without them, its reader cannot tell whether more members were to come.
+pub(super) fn is_cut(archive: &Blob) -> io::Result<bool> {
+    let end = archive.part(archive.bytes.saturating_sub(BLOCK_BYTES)..archive.bytes)?;
+    Ok(end.iter().any(|&byte| byte != 0))
+}
 
 pub(super) fn in_place(
     archive: &Arc<Blob>,
@@ -25,10 +39,7 @@ pub(super) fn in_place(
     });
     members(tar.entries_with_seek()?, left, opener, room, |entry| {
         let (start, bytes) = (entry.raw_file_position(), entry.size());
-        ensure!(
-            start.saturating_add(bytes) <= archive.bytes,
-            "it is truncated; download it again"
-        );
+        ensure!(start.saturating_add(bytes) <= archive.bytes, TRUNCATED);
         if archive.is_remote()
             && bytes <= TEXT_BYTES_MAX
             && ends_in(
@@ -68,10 +79,86 @@ pub(super) fn unpacked(
     if opener.sampled.contains_key(room.name) {
         return Ok(members);
     }
-    // The checksum of the compressed stream comes last.
-    let mut rest = tar.into_inner().inner.take(HEADERS_BYTES_MAX);
-    io::copy(&mut rest, &mut io::sink()).context("it is damaged or truncated")?;
+    check_end(tar.into_inner().inner)?;
     Ok(members)
+}
+
+/// The checksum of a compressed stream comes last.
+fn check_end(rest: impl Read) -> anyhow::Result<()> {
+    io::copy(&mut rest.take(HEADERS_BYTES_MAX), &mut io::sink()).context("it is damaged or truncated")?;
+    Ok(())
+}
+
+/// Hands over each member, and seeks past what `take` does not read.
+pub(super) fn each_in_place(
+    archive: &Blob,
+    room: Room<'_>,
+    take: &mut dyn FnMut(ArchiveFile<'_>) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let left = &Cell::new(0);
+    let inner = archive.reader();
+    let mut tar = Archive::new(Rationed { inner, left });
+    let mut entries = tar.entries_with_seek()?;
+    while let Some(mut entry) = next_entry(&mut entries, left, room)? {
+        if is_member(&entry) {
+            let end = entry.raw_file_position().saturating_add(entry.size());
+            ensure!(!is_regular(&entry) || end <= archive.bytes, TRUNCATED);
+            take(archive_file(&mut entry))?;
+        }
+    }
+    Ok(())
+}
+
+/// Like [`each_in_place`], for a stream that cannot seek.
+pub(super) fn each_in_stream(
+    stream: &mut dyn Read,
+    room: Room<'_>,
+    take: &mut dyn FnMut(ArchiveFile<'_>) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let left = &Cell::new(0);
+    let mut tar = Archive::new(Rationed { inner: stream, left });
+    let mut entries = tar.entries()?;
+    while let Some(mut entry) = next_entry(&mut entries, left, room)? {
+        if is_member(&entry) {
+            room.unpack(entry.size())?;
+            take(archive_file(&mut entry))?;
+            io::copy(&mut entry, &mut io::sink())?;
+        }
+    }
+    check_end(tar.into_inner().inner)
+}
+
+fn archive_file<'a, R: Read>(entry: &'a mut Entry<'_, R>) -> ArchiveFile<'a> {
+    ArchiveFile {
+        path: super::member_path(&entry.path_bytes()),
+        bytes: entry.size(),
+        offset: Some(entry.raw_file_position()),
+        content: if is_regular(entry) { Ok(entry) } else { Err(LINK) },
+    }
+}
+
+fn next_entry<'a, R: Read>(
+    entries: &mut Entries<'a, R>,
+    left: &Cell<u64>,
+    room: Room<'_>,
+) -> anyhow::Result<Option<Entry<'a, R>>> {
+    left.set(HEADERS_BYTES_MAX);
+    let entry = entries
+        .next()
+        .transpose()
+        .context("it is damaged or truncated, or is no tar file")?;
+    room.unpack(HEADERS_BYTES_MAX - left.replace(u64::MAX))?;
+    Ok(entry)
+}
+
+fn is_member<R: Read>(entry: &Entry<'_, R>) -> bool {
+    let kind = entry.header().entry_type();
+    !kind.is_dir() && !kind.is_pax_global_extensions() && !entry.path_bytes().ends_with(b"/")
+}
+
+fn is_regular<R: Read>(entry: &Entry<'_, R>) -> bool {
+    let kind = entry.header().entry_type();
+    kind.is_file() || kind.is_contiguous()
 }
 
 fn members<R: Read>(
@@ -85,14 +172,12 @@ fn members<R: Read>(
     let mut wanted = opener.sampled.get(room.name).copied();
     for count in 0.. {
         opener.go_on(count)?;
-        left.set(HEADERS_BYTES_MAX);
-        let Some(entry) = entries.next() else { break };
-        let mut entry = entry.context("it is damaged or truncated, or is no tar file")?;
-        let (kind, path) = (entry.header().entry_type(), entry.path_bytes().into_owned());
+        let Some(mut entry) = next_entry(&mut entries, left, room)? else {
+            break;
+        };
+        let path = entry.path_bytes().into_owned();
         room.list(1, path.len())?;
-        room.unpack(HEADERS_BYTES_MAX - left.get())?;
-        left.set(u64::MAX);
-        if kind.is_dir() || kind.is_pax_global_extensions() || path.ends_with(b"/") {
+        if !is_member(&entry) {
             continue;
         }
         if let Some(wanted) = &mut wanted {
@@ -106,13 +191,11 @@ fn members<R: Read>(
             }
             *wanted -= usize::from(is_image);
         }
-        let found = if !kind.is_file() && !kind.is_contiguous() {
-            Err("it is a link or a special file in an archive")
+        let found = if !is_regular(&entry) {
+            Err(LINK)
         } else if entry.size() <= SMALL_BYTES_MAX {
             let mut small = vec![0; entry.size() as usize];
-            entry
-                .read_exact(&mut small)
-                .context("it is truncated; download it again")?;
+            entry.read_exact(&mut small).context(TRUNCATED)?;
             Ok(Blob {
                 bytes: entry.size(),
                 place: Place::Memory(small.into()),

@@ -1,23 +1,25 @@
 //! Lists zip files.
 
-use super::{Member, Opener, Room};
+use super::{LINK, Member, Room};
 use crate::sources::blob::{Blob, Place};
 use anyhow::{Context, bail, ensure};
 use std::collections::HashSet;
 use std::io::{Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::sync::Arc;
 use zip::{CompressionMethod, ZipArchive};
 
+/// `go_on` gets the number of members, and may refuse to list more.
 pub(super) fn members(
     archive: &Arc<Blob>,
-    opener: &Opener<'_>,
     room: Room<'_>,
+    go_on: impl Fn(usize) -> anyhow::Result<()>,
 ) -> anyhow::Result<Vec<Member>> {
     let zip = ZipArchive::new(archive.reader().in_blocks(256 << 10))
         .context("it is damaged or truncated; download it again")?;
     let (mut members, mut packed_bytes) = (Vec::new(), 0_u64);
     for number in 0..zip.len() {
-        opener.go_on(zip.len())?;
+        go_on(zip.len())?;
         let entry = zip.by_index_data(number).context("it is damaged")?;
         // macOS writes UTF-8 without saying so.
         let path = match str::from_utf8(entry.name_raw()) {
@@ -52,10 +54,9 @@ pub(super) fn members(
             ),
             _ => bail!("it is compressed with another method than Deflate; unpack it and import the folder"),
         };
-        let link = "it is a link or a special file in an archive";
         members.push((
             path.into_bytes(),
-            (!entry.is_symlink()).then_some(Blob { place, bytes }).ok_or(link),
+            (!entry.is_symlink()).then_some(Blob { place, bytes }).ok_or(LINK),
         ));
     }
     let listed =
@@ -65,6 +66,18 @@ pub(super) fn members(
         members.push((name, Err("a later member of its archive has the same name")));
     }
     Ok(members)
+}
+
+/// The part of its archive that reading a member touches, unless its header is unusually long. It may reach beyond the end.
+pub(super) fn span((path, blob): &Member) -> Option<Range<u64>> {
+    const HEADER_BYTES: u64 = 512;
+    let (Place::Within(packed, ..) | Place::Deflated(packed, ..)) = &blob.as_ref().ok()?.place else {
+        return None;
+    };
+    let Place::AfterHeader(_, start) = packed.place else {
+        return None;
+    };
+    Some(start..start + HEADER_BYTES + path.len() as u64 + packed.bytes)
 }
 
 /// The files of the central directory whose records are not at these offsets. Of several with one name, the library keeps the last.

@@ -13,10 +13,41 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// Maximum number of folders. Links can make a small tree look endless.
-const FOLDERS_MAX: usize = 1_000_000;
+pub(crate) const FOLDERS_MAX: usize = 1_000_000;
 
 /// Identifies a file or folder, whatever path leads to it.
-type FileId = (u64, u64);
+pub(crate) type FileId = (u64, u64);
+
+/// What an entry of a folder leads to.
+pub(crate) enum Target {
+    Folder(FileId),
+    /// A base, or the folder that is being written.
+    Base,
+    File(Metadata),
+    Unusable(String),
+}
+
+impl Target {
+    /// `above` has the folders from the root down to that of the entry.
+    pub(crate) fn of(path: &Path, above: &[FileId], written: Option<FileId>) -> Target {
+        match std::fs::metadata(path) {
+            Ok(metadata) if metadata.is_dir() => {
+                let file_id = file_id(&metadata);
+                if above.contains(&file_id) {
+                    Target::Unusable("it is a link to a folder that holds it".into())
+                } else if written == Some(file_id) || is_base(path) {
+                    Target::Base
+                } else {
+                    Target::Folder(file_id)
+                }
+            }
+            Ok(metadata) if metadata.is_file() => Target::File(metadata),
+            // Reading a pipe or a device would block forever.
+            Ok(_) => Target::Unusable("it is not a regular file".into()),
+            Err(error) => Target::Unusable(why_unreadable(path, &error)),
+        }
+    }
+}
 
 struct Walk<'a> {
     root: &'a Path,
@@ -75,20 +106,14 @@ impl Walk<'_> {
                 reach::check(&path)?;
                 self.scan.links.extend(path.is_symlink().then(|| path.clone()));
             }
-            match std::fs::metadata(&path) {
-                Ok(metadata) if metadata.is_dir() => {
-                    let file_id = file_id(&metadata);
-                    if self.above.contains(&file_id) {
-                        self.skip(&path, "it is a link to a folder that holds it".into());
-                    } else if self.written != Some(file_id) && !is_base(&path) {
-                        self.above.push(file_id);
-                        self.enter(&path, is_hidden)?;
-                        self.above.pop();
-                    } else {
-                        self.scan.pass_over_base(printable_path(below(self.root, &path)));
-                    }
+            match Target::of(&path, &self.above, self.written) {
+                Target::Folder(file_id) => {
+                    self.above.push(file_id);
+                    self.enter(&path, is_hidden)?;
+                    self.above.pop();
                 }
-                Ok(metadata) if metadata.is_file() => {
+                Target::Base => self.scan.pass_over_base(printable_path(below(self.root, &path))),
+                Target::File(metadata) => {
                     let name = self
                         .scan
                         .name_of(below(self.root, &path).as_os_str().as_encoded_bytes());
@@ -98,9 +123,7 @@ impl Walk<'_> {
                         self.scan.add(entry(name, path, &metadata))?;
                     }
                 }
-                // Reading a pipe or a device would block forever.
-                Ok(_) => self.skip(&path, "it is not a regular file".into()),
-                Err(error) => self.skip(&path, why_unreadable(&path, &error)),
+                Target::Unusable(reason) => self.skip(&path, reason),
             }
         }
         if filled(&self.scan) == before && folder != self.root {
@@ -119,7 +142,7 @@ fn below<'a>(root: &Path, path: &'a Path) -> &'a Path {
     path.strip_prefix(root).unwrap_or(path)
 }
 
-pub(super) fn entry(name: String, path: PathBuf, metadata: &Metadata) -> Entry {
+pub(crate) fn entry(name: String, path: PathBuf, metadata: &Metadata) -> Entry {
     let blob = Blob {
         place: Place::File(path),
         bytes: metadata.len(),
@@ -147,7 +170,7 @@ fn why_unreadable(path: &Path, error: &std::io::Error) -> String {
     }
 }
 
-fn file_id(metadata: &Metadata) -> FileId {
+pub(crate) fn file_id(metadata: &Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 

@@ -2,6 +2,7 @@
 
 use super::{Entry, Scan, is_clutter, stamp};
 use crate::Base;
+use crate::base::object_version::ObjectVersion;
 use crate::dataset::CONTENT;
 use crate::files::image_file;
 use crate::sources::blob::{Blob, Place, Store};
@@ -16,7 +17,8 @@ use std::sync::Arc;
 #[error("the store holds no object there")]
 pub(crate) struct NoObjects;
 
-pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
+/// Opens the store of a source. If its URL is named like a file, that is the folder around it, with the name of the file.
+pub(crate) fn locate(url: &str) -> anyhow::Result<(Base, Option<String>)> {
     let is_file = |(folder, file): &(&str, &str)| {
         let is_image = || {
             let name = percent_encoding::percent_decode_str(file).decode_utf8_lossy();
@@ -28,28 +30,53 @@ pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
     };
     let file = url.rsplit_once('/').filter(is_file);
     let base = Base::open_existing(file.map_or(url, |(folder, _)| folder))?;
-    let name = percent_encoding::percent_decode_str(file.map_or("", |(_, file)| file)).decode_utf8_lossy();
-    let objects = match file.map(|_| base.version(&name)).transpose()?.flatten() {
-        Some(version) if version.length > 0 => vec![(name.into_owned(), version)],
+    let name = file.map(|(_, file)| {
+        percent_encoding::percent_decode_str(file)
+            .decode_utf8_lossy()
+            .into()
+    });
+    Ok((base, name))
+}
+
+/// The folder, with its slash, that this key shows to be a base.
+pub(crate) fn base_of(key: &str) -> Option<&str> {
+    let (base, rest) = key.split_once(CONTENT)?;
+    (base.ends_with('/') && rest.trim_start_matches('/').parse::<Digest>().is_ok()).then_some(base)
+}
+
+fn entry(store: &Arc<Store>, name: String, key: String, version: &ObjectVersion) -> Entry {
+    let blob = Blob {
+        place: Place::Object(store.clone(), key),
+        bytes: version.length,
+    };
+    Entry::new(name, blob, stamp::of_tag(version.tag.as_deref()).into())
+}
+
+pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
+    let (base, file) = locate(url)?;
+    let name = file.clone().unwrap_or_default();
+    let objects = match file
+        .as_ref()
+        .map(|file| base.version(file))
+        .transpose()?
+        .flatten()
+    {
+        Some(version) if version.length > 0 => vec![(name, version)],
         // Spark and Dask write folders that are named like files.
         _ => base.list_versions(&name)?,
     };
     ensure!(!objects.is_empty(), NoObjects);
-    let store = Arc::new(Store {
-        base,
-        outage: Default::default(),
-    });
+    let store = Store::new(base);
     let mut scan = Scan {
         is_file: file.is_some() && objects.len() == 1,
         store: Some(store.clone()),
         ..empty
     };
-    let bases = objects
-        .iter()
-        .filter_map(|(key, _)| key.split_once(CONTENT))
-        .filter(|(_, rest)| rest.trim_start_matches('/').parse::<Digest>().is_ok())
-        .map(|(base, _)| base.to_string());
-    let bases = BTreeSet::from_iter(bases.filter(|base| base.ends_with('/')));
+    let bases = BTreeSet::from_iter(
+        objects
+            .iter()
+            .filter_map(|(key, _)| base_of(key).map(String::from)),
+    );
     bases
         .iter()
         .for_each(|base| scan.pass_over_base(imgcalc_program::printable(base)));
@@ -66,11 +93,7 @@ pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
             continue;
         }
         let name = scan.name_of(key.as_bytes());
-        let blob = Blob {
-            place: Place::Object(store.clone(), key),
-            bytes: version.length,
-        };
-        let entry = Entry::new(name, blob, stamp::of_tag(version.tag.as_deref()).into());
+        let entry = entry(&store, name, key, &version);
         if is_hidden {
             scan.hide(entry);
         } else {

@@ -39,7 +39,7 @@ pub enum Plan {
     /// The next n requests.
     Next(u32, Fault),
     Always(Fault),
-    /// All requests whose first line contains this text.
+    /// All requests whose first line contains each of these words.
     Matching(&'static str, Fault),
     /// A pseudo-random share of the requests, each with one of these faults.
     Share {
@@ -162,7 +162,7 @@ impl Shared {
                 Some(*fault)
             }
             Plan::Always(fault) => Some(*fault),
-            Plan::Matching(text, fault) => line.contains(*text).then_some(*fault),
+            Plan::Matching(text, fault) => text.split(' ').all(|word| line.contains(word)).then_some(*fault),
             Plan::Share {
                 percent,
                 seed,

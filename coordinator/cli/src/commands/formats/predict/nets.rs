@@ -1,20 +1,20 @@
 //! What answers: a package as it is, or a model, and with `--faster` the students that may learn from it.
 
-use super::{Args, identity};
+use super::Args;
+use super::identity::{self, Identity};
 use crate::run::model::ModelArgs;
 use crate::run::weights::{CHEAP, add_weights, name_of};
 use crate::show::output::Exit;
 use anyhow::{Context, ensure};
 use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::{Correction, Nets};
+use imgcalc_data::predict::Nets;
 use imgcalc_data::{Base, local_files};
 use imgcalc_infer::steps;
-use imgcalc_planning::confirm::faster::Student;
 use imgcalc_planning::confirm::model::ModelSetup;
-use imgcalc_planning::predict::Limits;
+use imgcalc_planning::job::prediction::{Faster, Method};
 use imgcalc_planning::spec::folder;
+use imgcalc_planning::students::predict::Limits;
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::{Answer, MODEL_BYTES_MAX, ModelFacts};
@@ -26,16 +26,14 @@ use std::process::Stdio;
 
 const LOSE: f64 = 0.01;
 /// With fewer images, no student is trained, and so no weights are fetched.
-const PRETRAINED_IMAGES_MIN: usize = 1_000;
-/// The seconds that a package is taken to need for an image, with early steps and without. They decide only the size of units.
+pub(super) const PRETRAINED_IMAGES_MIN: usize = 1_000;
+/// The seconds that a package is taken to need for an image, with early steps and without. They decide only the number of tasks.
 const PACKAGE_SECONDS: [f64; 2] = [0.002, 0.02];
 
 pub(super) struct Answerer {
-    /// With what tells them from other nets, and from other preprocessing.
-    pub(super) nets: (Nets, Digest),
-    /// See [`identity::uncorrected`].
-    pub(super) uncorrected: Option<(Digest, Correction)>,
-    /// The description of the last.
+    pub(super) nets: Nets,
+    pub(super) identity: Identity,
+    /// The description of the last net.
     pub(super) package: Package,
     /// About what an image takes.
     pub(super) seconds: f64,
@@ -46,15 +44,8 @@ pub(super) struct Answerer {
     pub(super) values: Option<Format>,
 }
 
-pub(super) struct Faster {
-    pub(super) setup: ModelSetup,
-    pub(super) limits: Limits,
-    pub(super) students: Vec<Student>,
-    pub(super) format: Format,
-}
-
 impl Answerer {
-    /// Puts the nets into the table's base. The source has so many `images`.
+    /// Puts the nets into the table's base. `images` counts those of the source, up to [`PRETRAINED_IMAGES_MIN`].
     pub(super) fn open(
         arguments: &Args,
         base: &Base,
@@ -62,15 +53,11 @@ impl Answerer {
         columns: Option<&Converted>,
     ) -> anyhow::Result<Answerer> {
         let path = &arguments.model;
+        identity::before_adding(base)?;
         if !is_package(path)? {
             let name = name_of("model", &path.to_string_lossy());
-            let earlier = identity::earlier_facts(base, &name)?;
             let facts = arguments.running.add(path, arguments.size, base.url(), &name)?;
-            return Ok(Answerer {
-                uncorrected: earlier
-                    .and_then(|earlier| identity::uncorrected(&earlier, &facts, arguments.scaled_jpeg)),
-                ..Answerer::of_model(arguments, &facts, base, images, columns)?
-            });
+            return Answerer::of_model(arguments, &facts, base, images, columns);
         }
         let has_options =
             arguments.running != ModelArgs::default() || arguments.size.is_some() || arguments.scaled_jpeg;
@@ -91,10 +78,9 @@ impl Answerer {
             .chain(early)
             .map(|file| base.put_content("packages", file));
         let files: Vec<_> = files.collect::<Result<_, _>>()?;
-        let identity = Digest::of_value(&files.iter().map(|file| file.digest).collect::<Vec<_>>());
         Ok(Answerer {
-            nets: (Nets::Package(files), identity),
-            uncorrected: None,
+            identity: identity::of_package(base, &files)?,
+            nets: Nets::Package(files),
             seconds: PACKAGE_SECONDS[usize::from(package.students.is_none() && package.first.is_none())],
             package,
             faster: None,
@@ -112,7 +98,7 @@ impl Answerer {
     ) -> anyhow::Result<Answerer> {
         let mut setup = folder::model_setup(facts);
         setup.model.rules.scaled_jpeg = arguments.scaled_jpeg;
-        let identity = identity::of(facts, arguments.scaled_jpeg);
+        let identity = identity::of_model(base, facts, arguments.scaled_jpeg)?;
         let format = setup.family().format(setup.block, 1)?;
         let package = Package {
             classes: setup.classes(),
@@ -120,13 +106,13 @@ impl Answerer {
                 &setup.model,
                 format,
                 InputType::Pixels,
-                identity,
-                TaskId(identity),
+                identity.identity,
+                TaskId(identity.identity),
             )
         };
         let mut answerer = Answerer {
-            nets: (Nets::Model(package.clone().into()), identity),
-            uncorrected: None,
+            nets: Nets::Model(package.clone().into()),
+            identity,
             package,
             seconds: facts.seconds,
             faster: None,
@@ -158,13 +144,16 @@ impl Answerer {
         let stored =
             columns.filter(|own| own.is_scaled && has_geometry(own, &students_package(&setup, format)));
         let (students, format) = folder::students(facts, &setup, weights, stored.map(|own| own.format))?;
-        answerer.faster = Some(Faster {
-            setup,
-            limits,
-            students,
-            format,
-        });
+        answerer.faster = Some(Faster::new(setup, limits, students, format));
         Ok(answerer)
+    }
+
+    pub(super) fn method(&self) -> Method {
+        match (&self.faster, &self.package.students) {
+            (Some(faster), _) => Method::Faster(faster.clone().into()),
+            (None, Some(students)) => Method::Audited(students.clone().into()),
+            (None, None) => Method::Plain,
+        }
     }
 
     /// Whether these columns hold the very values that its first steps get of the files. Says so if they do not.

@@ -1,12 +1,12 @@
 //! Says what a table holds, and what `--faster` has proved and gained.
 
 use super::nets::Answerer;
-use super::rounds::Run;
 use crate::show::{lead, output};
+use anyhow::bail;
 use imgcalc_client::lead::classes;
 use imgcalc_client::units::{self, grouped, limit, percent};
-use imgcalc_data::predict::{Correction, Counts, Place, Table};
-use imgcalc_planning::predict::{Gain, Proof};
+use imgcalc_data::predict::{Correction, Counts, Place, TableSummary};
+use imgcalc_planning::students::predict::{Gain, Proof, alarm};
 use imgcalc_program::printable;
 use imgcalc_shared::predict::{Round, Stage};
 use serde::Serialize;
@@ -16,7 +16,7 @@ use std::num::NonZeroU16;
 const CLASSES_MAX: usize = 12;
 const ERRORS_MAX: usize = 3;
 const OUTDATED: &str = "Files have been deleted or changed since the proof, which was about the files of that time. The student's mistakes may be a \
-                        larger share of those that remain, and may be all that is left of a class. For a new proof, choose another --out.";
+                        larger share of those that remain, and may be all that is left of a class. For a new proof, change --lose; the model's answers are kept.";
 
 /// The field names are part of the public interface.
 #[derive(Serialize)]
@@ -28,7 +28,9 @@ pub(super) struct Summary {
     counts: Counts,
     /// The files that had no valid row before this run.
     new: u64,
-    /// The rows among those that an earlier run had answered.
+    /// The new rows that come from kept answers, without any net.
+    reused: u64,
+    /// The new rows that an earlier run had answered.
     answered_again: Vec<AnsweredAgain>,
     /// The level of 16-bit images that becomes white.
     white: Option<NonZeroU16>,
@@ -54,8 +56,8 @@ struct AnsweredAgain {
 
 #[derive(Serialize)]
 struct Audit {
-    images: usize,
-    changed: usize,
+    images: u64,
+    changed: u64,
     limit: f64,
     alarm: Option<String>,
 }
@@ -74,22 +76,17 @@ struct Faster {
 }
 
 impl Summary {
+    /// `uncounted_seconds` is the CPU time of the run that no round has counted.
     pub(super) fn of(
         place: &Place,
-        table: &Table,
+        table: TableSummary,
         answerer: &Answerer,
-        counts: Counts,
-        run: &Run,
+        uncounted_seconds: f64,
     ) -> Summary {
-        let rounds = table.rounds();
-        let own = || rounds[run.earlier..].iter().map(|round| &round.findings);
-        let audited = || {
-            rounds
-                .iter()
-                .flat_map(|round| round.findings.classes.iter().zip(&round.findings.guesses))
-        };
+        let rounds = &table.rounds;
+        let audited = || rounds.iter().map(|round| round.findings.audit.all);
         let faster = answerer.faster.as_ref().map(|faster| {
-            let job = faster.job(table);
+            let job = faster.after(rounds, table.listing, 0);
             let is_current =
                 |round: &&Round| round.limits == Some(faster.limits.digest()) && round.listing == job.listing;
             let why = |round: &Round| match &round.stage {
@@ -101,21 +98,22 @@ impl Summary {
                 proofs: job.proofs(),
                 is_outdated: table.has_lost_rows,
                 no_students: rounds.iter().filter(is_current).find_map(why),
-                gain: job.gain(if run.files > 0 { run.rest_seconds() } else { 0.0 }),
+                gain: job.gain(uncounted_seconds),
             }
         });
         let refused = answerer.refusal.map(|why| Faster {
             no_students: Some(why.into()),
             ..Faster::default()
         });
-        let (passed_over, passed_example) = table.images().passed_over.clone();
+        let (passed_over, passed_example) = table.passed_over;
         Summary {
             out: place.to_string(),
             table: place.is_coco().then(|| printable(place.beside_coco())),
-            counts,
-            new: run.files.max(table.fresh_rows()),
+            counts: table.counts,
+            new: table.new,
+            reused: table.reused,
             answered_again: table
-                .corrections()
+                .corrections
                 .into_iter()
                 .map(|(correction, rows)| AnsweredAgain {
                     correction,
@@ -123,25 +121,34 @@ impl Summary {
                     reason: correction.reason(),
                 })
                 .collect(),
-            white: table.white(),
+            white: table.white,
             passed_over,
             passed_example,
-            bytes_read: own().map(|findings| findings.bytes_read).sum(),
-            from_columns: own().map(|findings| findings.from_columns).sum(),
+            bytes_read: table.bytes_read,
+            from_columns: table.from_columns,
             audit: answerer.package.students.as_ref().map(|students| Audit {
-                images: audited().count(),
-                changed: audited()
-                    .filter(|(before, guess)| **before != guess.classes)
-                    .count(),
+                images: audited().map(|tally| tally.images).sum(),
+                changed: audited().map(|tally| tally.changed).sum(),
                 limit: students.changes_max,
-                alarm: run.alarm.clone(),
+                alarm: alarm(students, &answerer.package.classes, rounds),
             }),
             faster: faster.or(refused),
         }
     }
 
-    pub(super) fn has_answers(&self) -> bool {
-        self.counts.errors < self.counts.rows
+    /// Fails unless some row has an answer.
+    pub(super) fn check_answers(&self) -> anyhow::Result<()> {
+        if self.counts.errors < self.counts.rows {
+            return Ok(());
+        }
+        match self.counts.first_errors.first() {
+            Some(file) => bail!(
+                "no image could be used; {}: {}",
+                printable(&file.name),
+                printable(&file.reason)
+            ),
+            None => bail!("the source holds no image files"),
+        }
     }
 
     pub(super) fn text(&self) -> String {
@@ -165,6 +172,12 @@ impl Summary {
                 grouped(self.new)
             ),
         ));
+        if self.reused > 0 {
+            facts.push((
+                "reused",
+                format!("{} kept answers, for which no net has run", grouped(self.reused)),
+            ));
+        }
         for again in &self.answered_again {
             facts.push((
                 "answered again",
@@ -260,8 +273,8 @@ impl Audit {
             Some(why) => format!("The model has answered every image, because {}.", printable(why)),
             None => format!(
                 "The package's limit was proved on the images of its search, not on these. Its students would have changed {} of {} audited answers here; the audit allows {}.",
-                grouped(self.changed as u64),
-                grouped(self.images as u64),
+                grouped(self.changed),
+                grouped(self.images),
                 percent(Some(self.limit))
             ),
         }
@@ -297,7 +310,7 @@ fn about_sample(proof: &Proof) -> Vec<String> {
         "Any confidences of the student are on its own scale"
     };
     sentences.push(format!(
-        "{scale}; to prove a cut-off, give it as --threshold, with a new --out."
+        "{scale}; to prove a cut-off, give it as --threshold; the model's answers are kept."
     ));
     sentences
 }

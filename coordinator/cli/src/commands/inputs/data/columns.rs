@@ -109,8 +109,8 @@ async fn latest_on(name: &str, target: &Target) -> anyhow::Result<imgcalc_coordi
     };
     ensure!(!target.is_local() || target.has_ledger()?, advice());
     let mut source = target.source().await?;
-    for build in source.overview().await?.builds.iter().rev() {
-        let view = source.view(&build.id).await?;
+    for (id, _) in source.searches().await?.iter().rev() {
+        let view = source.view(id).await?;
         if view.build.dataset_name == name {
             return Ok(view);
         }

@@ -81,7 +81,9 @@ impl NewLedger {
         }
         let (needs, target) = (needs(&state), Target::in_folder(&self.dir.0));
         for (old, new) in &builds {
-            leave_note(&state.builds()[new].build, &needs, &target);
+            if let Some(build) = state.search(new) {
+                leave_note(build, &needs, &target);
+            }
             describe(&state, old, new, summary);
         }
         let results = state
@@ -139,7 +141,10 @@ fn describe(state: &State, old: &str, new: &BuildId, summary: &mut Summary) {
         summary.left_out.push(Item::new("profile", old, why));
         return;
     };
-    let plan = plan(&build.build, state);
+    let Some(search) = build.build.search() else {
+        return;
+    };
+    let plan = plan(search, state);
     if plan.complete || *ending != Ending::Done {
         return;
     }

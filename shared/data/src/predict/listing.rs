@@ -1,0 +1,215 @@
+//! The first two steps: they take the table over, and cut the source into sections.
+//!
+//! The hash of a name decides whether a section ends after it. Adding or deleting a file therefore changes only its own section.
+
+use super::catalog::{PassedOver, Section, item_of};
+use super::history::History;
+use super::run::{CURRENT, Run};
+use super::source::{Listed, NameRange, Source, Unordered};
+use super::stored::StoredList;
+use super::{released, siblings};
+use crate::observer::{Observer, Step};
+use crate::pass;
+use imgcalc_codec::sealed::checksum;
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::task::{Portion, PredictionOutcome};
+use serde::{Deserialize, Serialize};
+
+/// The mean number of loose files in a section, and the most. Tests reach many sections with few files.
+const SECTION_FILES: u64 = if cfg!(test) { 4 } else { 16_384 };
+const SECTION_FILES_MAX: usize = 4 * SECTION_FILES as usize;
+/// A shard of this size always ends its section. Smaller ones share one.
+const SHARD_BYTES: u64 = 2 << 20;
+/// The first step lists about this many files itself, and leaves the others to several workers.
+const FIRST_FILES: u64 = 8 * SECTION_FILES;
+
+/// The record of the first step.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Opened {
+    pub(super) history: History,
+    pub(super) is_file: bool,
+    /// The bytes that were taken over from a table beside this one.
+    pub(super) adopted_bytes: u64,
+    pub(super) start: RangeListing,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RangeListing {
+    pub(super) sections: Vec<Section>,
+    pub(super) passed_over: PassedOver,
+    /// The ranges that were left to others.
+    pub(super) rest: Vec<NameRange>,
+    /// Whether the store cannot be listed by ranges.
+    pub(super) is_unordered: bool,
+}
+
+fn ends_section(entry: &Listed) -> bool {
+    let hash = checksum(entry.key().as_bytes());
+    hash.is_multiple_of(SECTION_FILES)
+        || matches!(entry, Listed::Shard(shard) if hash % SHARD_BYTES < shard.bytes)
+}
+
+impl Run {
+    pub(super) fn begin(&self, observer: &dyn Observer) -> anyhow::Result<PredictionOutcome> {
+        let opened = self.agree_on("opened", || {
+            let request = &self.request;
+            let source = self.source()?;
+            request.check(&self.base)?;
+            self.place.check(&self.base)?;
+            self.base.put(CURRENT, pass::seal(&self.number()))?;
+            let start = self.list_range(&source, &NameRange::default(), FIRST_FILES, observer)?;
+            let mut adopted_bytes = 0;
+            let mut history = History::load(&self.base)?;
+            if history.is_none() {
+                adopted_bytes = siblings::adopt(&self.base, request)?;
+                history = History::load(&self.base)?;
+            }
+            if history.is_none() {
+                history = released::migrate(&self.base, request, &self.place, &self.files(&[])?)?;
+            }
+            let mut history = history.unwrap_or_else(|| History::new(request.identity, &request.source));
+            request.check_identity(history.identity)?;
+            history.source = request.source.clone();
+            if let Some(white) = request.package.fit.white().or(request.white) {
+                history.white = Some(white);
+                history.is_white_fixed = true;
+            }
+            Ok(Opened {
+                history,
+                is_file: source.is_file,
+                adopted_bytes,
+                start,
+            })
+        })?;
+        Ok(PredictionOutcome::Divided {
+            ranges: opened.start.rest.len() as u32,
+        })
+    }
+
+    pub(super) fn list(
+        &self,
+        portion: Portion,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<PredictionOutcome> {
+        let ranges = &self.record::<Opened>("opened")?.start.rest;
+        let source = self.source()?;
+        let witnesses = &self.record::<Opened>("opened")?.start.sections;
+        // On a machine without the disk, the range would look empty.
+        self.files(&Vec::from_iter(
+            witnesses
+                .iter()
+                .filter_map(|section| section.witness.clone())
+                .take(8),
+        ))?
+        .check_sight()?;
+        for range in portion.run_of(ranges.len()) {
+            self.store_once(&format!("listed-{range}"), || {
+                self.list_range(&source, &ranges[range], u64::MAX, observer)
+            })?;
+        }
+        Ok(PredictionOutcome::Done)
+    }
+
+    /// The listings of all ranges together.
+    pub(super) fn whole_listing(&self, opened: &Opened) -> anyhow::Result<RangeListing> {
+        let mut whole = opened.start.clone();
+        for range in 0..whole.rest.len() {
+            let listing: RangeListing = pass::read(&self.base, &self.key(&format!("listed-{range}")))?;
+            whole.sections.extend(listing.sections);
+            whole
+                .passed_over
+                .add(listing.passed_over.0, listing.passed_over.1.as_ref());
+            whole.is_unordered |= listing.is_unordered;
+        }
+        if whole.is_unordered {
+            return self.list_range(&self.source()?.unordered(), &NameRange::default(), u64::MAX, &());
+        }
+        Ok(whole)
+    }
+
+    /// Stops at the end of the first section after `files_max` files.
+    fn list_range(
+        &self,
+        source: &Source,
+        range: &NameRange,
+        files_max: u64,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<RangeListing> {
+        // A row group of columns holds images from all over the source, so each section would have to read the rows of all.
+        let may_cut = self.request.columns.is_none();
+        let mut listing = RangeListing::default();
+        let mut entries: Vec<Listed> = Vec::new();
+        let mut files = 0;
+        let mut stopped_after = None;
+        let mut progress = Step::start(observer, "listing the source", 0, 0);
+        let listed = source.list(range, &mut |entry| {
+            if let Listed::Other(name) = &entry {
+                listing.passed_over.add(1, Some(name));
+                progress.check()?;
+                return Ok(true);
+            }
+            if let Some(last) = entries.last()
+                && may_cut
+                && (ends_section(last) || entries.len() >= SECTION_FILES_MAX)
+                && last.key() != entry.key()
+                && !(matches!(last, Listed::Shard(_)) && entry.key().starts_with(&*last.key()))
+            {
+                listing
+                    .sections
+                    .extend(self.section(std::mem::take(&mut entries), source)?);
+                progress.reach(files, files);
+                progress.check()?;
+            }
+            files += 1;
+            if may_cut && files > files_max && ends_section(&entry) {
+                stopped_after = Some(entry.key().into_owned());
+            }
+            entries.push(entry);
+            Ok(stopped_after.is_none())
+        });
+        if let Err(error) = listed {
+            error.downcast::<Unordered>()?;
+            return Ok(RangeListing {
+                is_unordered: true,
+                ..RangeListing::default()
+            });
+        }
+        listing.sections.extend(self.section(entries, source)?);
+        if let Some(name) = stopped_after {
+            listing.rest = source.divide(&name)?;
+        }
+        Ok(listing)
+    }
+
+    /// `None` without entries.
+    fn section(&self, entries: Vec<Listed>, source: &Source) -> anyhow::Result<Option<Section>> {
+        // The images of a single archive are named without it.
+        let start = |entry: &Listed| {
+            if source.is_file {
+                String::new()
+            } else {
+                entry.key().into_owned()
+            }
+        };
+        let end = |entry: &Listed| {
+            let has_members = source.is_file || matches!(entry, Listed::Shard(_));
+            let mut name = start(entry);
+            name.extend(has_members.then_some(char::MAX));
+            name
+        };
+        let Some((first, last)) = entries.first().map(start).zip(entries.iter().map(end).max()) else {
+            return Ok(None);
+        };
+        Ok(Some(Section {
+            first,
+            last,
+            digest: Digest::of_value(&(&self.request.source, &entries)),
+            witness: entries.iter().find_map(item_of).cloned(),
+            entries: StoredList::new(&self.base, &self.folder(), entries)?,
+            files: Vec::new(),
+            status: None,
+        }))
+    }
+}

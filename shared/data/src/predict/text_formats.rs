@@ -1,0 +1,92 @@
+//! Writes rows as CSV or as JSON Lines.
+
+use super::cells::{Cells, Column};
+use super::write::cell;
+use serde_json::Value;
+use std::borrow::Cow;
+use std::io::{self, Write};
+
+/// Excel reads a CSV file as UTF-8 only if it starts with this.
+const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+pub(super) fn json_lines(
+    out: &mut impl Write,
+    columns: &[Column],
+    rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+) -> anyhow::Result<()> {
+    for cells in rows {
+        let cells = cells?;
+        for (position, (name, _)) in columns.iter().enumerate() {
+            out.write_all(if position == 0 { b"{\"" } else { b",\"" })?;
+            out.write_all(name.as_bytes())?;
+            out.write_all(b"\":")?;
+            serde_json::to_writer(&mut *out, &cell(&cells, name))?;
+        }
+        out.write_all(b"}\n")?;
+    }
+    Ok(())
+}
+
+/// Lists are written as JSON.
+pub(super) fn csv(
+    out: &mut impl Write,
+    columns: &[Column],
+    is_ascii: bool,
+    rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+) -> anyhow::Result<()> {
+    if !is_ascii {
+        out.write_all(BYTE_ORDER_MARK.as_bytes())?;
+    }
+    let names: Vec<&str> = columns.iter().map(|(name, _)| *name).collect();
+    writeln!(out, "{}", names.join(","))?;
+    let mut json = Vec::new();
+    for cells in rows {
+        let cells = cells?;
+        for (position, &name) in names.iter().enumerate() {
+            if position > 0 {
+                out.write_all(b",")?;
+            }
+            match cell(&cells, name) {
+                None | Some(Value::Null) => {}
+                Some(Value::String(text)) => write_field(out, inert(text, name == "file").as_bytes())?,
+                Some(other) => {
+                    json.clear();
+                    serde_json::to_writer(&mut json, other)?;
+                    write_field(out, &json)?;
+                }
+            }
+        }
+        out.write_all(b"\n")?;
+    }
+    Ok(())
+}
+
+/// Quotes a field with any usual separator, because a spreadsheet may split lines at another one than the comma.
+fn write_field(out: &mut impl Write, field: &[u8]) -> io::Result<()> {
+    let is_special = |byte: &u8| matches!(byte, b',' | b';' | b'\t' | b'|' | b'"' | b'\r' | b'\n');
+    if !field.iter().any(is_special) {
+        return out.write_all(field);
+    }
+    // Quoting each piece also doubles the quotes between them.
+    for piece in field.split(|byte| *byte == b'"') {
+        out.write_all(b"\"")?;
+        out.write_all(piece)?;
+        out.write_all(b"\"")?;
+    }
+    Ok(())
+}
+
+/// Text that a spreadsheet does not take for a formula. A path stays a valid one, and is not taken for a number or a date either.
+fn inert(text: &str, is_path: bool) -> Cow<'_, str> {
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']);
+    let has_extension = text
+        .rsplit_once('.')
+        .is_some_and(|(_, end)| end.starts_with(char::is_alphabetic));
+    if is_path && (is_formula || !has_extension) {
+        format!("./{text}").into()
+    } else if is_formula && text.parse::<f64>().is_err() {
+        format!("'{text}").into()
+    } else {
+        text.into()
+    }
+}
