@@ -35,11 +35,11 @@ pub mod profile;
 
 pub mod task;
 
-pub mod predict;
-
 pub mod attempt;
 
 pub mod package;
+
+pub mod predict;
 
 #[doc(hidden)]
 pub mod made_up;

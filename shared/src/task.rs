@@ -28,6 +28,7 @@ mod model;
 mod nets;
 mod prediction;
 mod profile;
+pub(crate) mod round;
 mod speed;
 mod storage;
 #[cfg(test)]

@@ -13,7 +13,7 @@ use super::{Guess, Outcome, Portion, PredictionTask};
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
 use crate::format::{Format, Size};
-use crate::predict::{Round, Stage};
+use crate::task::round::{Round, Stage};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -213,7 +213,7 @@ fn a_step_of_a_prediction_accepts_only_its_own_plausible_outcomes() {
 
 #[test]
 fn released_rounds_and_counted_audits_pass_through_an_outcome() {
-    use crate::predict::{Round, Tally};
+    use crate::task::round::{Round, Tally};
     let listing = Digest::of(b"");
     let guess = |classes: &[u16]| serde_json::json!({"confidence": 0.7, "classes": classes});
     let findings = serde_json::json!({"classes": [[3, 3, 1], [3], []], "guesses": [guess(&[3]), guess(&[]), guess(&[])]});

@@ -55,7 +55,7 @@ impl AuditCounts {
         }
     }
 
-    pub(super) fn keep_classes(&mut self, is_kept: impl Fn(u16) -> bool) {
+    pub(crate) fn keep_classes(&mut self, is_kept: impl Fn(u16) -> bool) {
         self.classes.retain(|(class, _)| is_kept(*class));
     }
 
