@@ -23,6 +23,9 @@ pub struct Item {
     pub bytes: u64,
     /// Its time of modification, or a hash of its tag in a store.
     pub(crate) changed: i64,
+    /// Stands for its inode, if a table must tell it from another file with the same length and time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inode: Option<u64>,
     /// Where it is, unless its name says that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) origin: Option<Box<Origin>>,
@@ -110,6 +113,7 @@ impl Root {
             _ => entry.name.as_bytes(),
         };
         Item {
+            inode: None,
             name: entry.name.clone(),
             bytes: entry.blob.bytes,
             changed: entry.changed as i64,

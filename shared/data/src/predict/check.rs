@@ -94,6 +94,12 @@ impl Run {
         })
     }
 
+    pub(super) fn unchecked(&self, catalog: &Catalog, rules: &Rules) -> Vec<usize> {
+        (0..catalog.sections.len())
+            .filter(|&section| !self.is_checked(catalog, section, rules))
+            .collect()
+    }
+
     pub(super) fn check(
         &self,
         turn: u32,
@@ -103,9 +109,8 @@ impl Run {
     ) -> anyhow::Result<PredictionOutcome> {
         let snapshot = self.record::<Snapshot>(&format!("collected-{turn}"))?;
         let rules = self.rules(&snapshot.history, trust);
-        let sections = portion.run_of(snapshot.catalog.sections.len());
-        let due =
-            Vec::from_iter(sections.filter(|&section| !self.is_checked(&snapshot.catalog, section, &rules)));
+        let due = self.unchecked(&snapshot.catalog, &rules);
+        let due = &due[portion.run_of(due.len())];
         if due.is_empty() {
             return Ok(PredictionOutcome::Done);
         }
@@ -206,7 +211,7 @@ impl Run {
                 catalog.sections[section].status = Some(status);
             }
             ensure!(
-                (0..catalog.sections.len()).all(|section| self.is_checked(catalog, section, &rules)),
+                self.unchecked(catalog, &rules).is_empty(),
                 "some records of this run have gone from {}; the same command continues",
                 self.base.url()
             );

@@ -44,8 +44,9 @@ impl Run {
             .skip(snapshot.facts.reported_rounds)
             .map(|ended| ended.round.clone())
             .collect();
+        let rules = self.rules(&snapshot.history, &Default::default());
         Ok(PredictionOutcome::Collected {
-            sections: snapshot.catalog.sections.len() as u32,
+            sections: self.unchecked(&snapshot.catalog, &rules).len().max(1) as u32,
             rounds: if turn == 0 {
                 for_planner(rounds, self.request.package.students.as_ref())
             } else {

@@ -14,6 +14,9 @@ use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Portion, PredictionOutcome};
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt;
+use std::time::UNIX_EPOCH;
 
 /// The mean number of loose files in a section, and the most. Tests reach many sections with few files.
 const SECTION_FILES: u64 = if cfg!(test) { 4 } else { 16_384 };
@@ -49,6 +52,31 @@ fn ends_section(entry: &Listed) -> bool {
     let hash = checksum(entry.key().as_bytes());
     hash.is_multiple_of(SECTION_FILES)
         || matches!(entry, Listed::Shard(shard) if hash % SHARD_BYTES < shard.bytes)
+}
+
+/// Uncompressed tiles from an archive may all have one length and time, so renumbering them would go unnoticed. Other files do without
+/// their inodes, which some network file systems change.
+fn add_inodes(entries: &mut [Listed], source: &Source) {
+    let mut counts = HashMap::<_, u32>::new();
+    for item in entries.iter().filter_map(item_of) {
+        *counts.entry((item.bytes, item.changed)).or_default() += 1;
+    }
+    // A large shard has no neighbour in its section. A time of whole seconds shows that it may share that with others.
+    let is_alone = counts.len() == 1;
+    for entry in entries {
+        if let Listed::Image(item) | Listed::Shard(item) = entry
+            && (counts[&(item.bytes, item.changed)] > 1 || is_alone && item.changed % 1_000_000_000 == 0)
+        {
+            item.inode = source.root.entry(item).blob.metadata().map(|metadata| {
+                // The number of a deleted file is soon used again.
+                let created = metadata
+                    .created()
+                    .ok()
+                    .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+                metadata.ino().rotate_left(32) ^ created.map_or(0, |time| time.as_nanos() as u64)
+            });
+        }
+    }
 }
 
 impl Run {
@@ -184,7 +212,8 @@ impl Run {
     }
 
     /// `None` without entries.
-    fn section(&self, entries: Vec<Listed>, source: &Source) -> anyhow::Result<Option<Section>> {
+    fn section(&self, mut entries: Vec<Listed>, source: &Source) -> anyhow::Result<Option<Section>> {
+        add_inodes(&mut entries, source);
         // The images of a single archive are named without it.
         let start = |entry: &Listed| {
             if source.is_file {

@@ -1,7 +1,7 @@
 //! Replaces and deletes the files of a table, but only those that a run has written. These keys in the hidden folder say which:
 //!
 //! ```text
-//! files/main/NAME, files/spare/NAME   two copies of a file's record
+//! files/{main,spare}/NAME.record      two copies of a file's record
 //! files/partial/                      the versions of the partial table
 //! written                             the one record of release 0.4.0, which is only read
 //! ```
@@ -193,7 +193,7 @@ impl<'a> Records<'a> {
                 fence()?;
                 self.folder.delete(&name)?;
                 for copy in COPIES {
-                    self.base.delete(&format!("{copy}/{name}"))?;
+                    self.base.delete(&format!("{copy}/{name}.record"))?;
                 }
             }
         }
@@ -208,7 +208,13 @@ impl<'a> Records<'a> {
         }
         let mut names: BTreeSet<String> = self.released.iter().map(|(name, ..)| name.clone()).collect();
         for copy in COPIES {
-            names.extend(self.base.names(copy)?);
+            names.extend(
+                self.base
+                    .names(copy)?
+                    .iter()
+                    .filter_map(|key| key.strip_suffix(".record"))
+                    .map(String::from),
+            );
         }
         names.retain(|name| name.starts_with("part-") && !name.contains('/'));
         Ok(names)
@@ -228,7 +234,8 @@ impl<'a> Records<'a> {
 
     /// A record without versions if nothing is known of the file.
     fn load(&self, name: &str) -> anyhow::Result<Record> {
-        let [main, spare] = COPIES.map(|copy| load_intact::<Record>(self.base, &format!("{copy}/{name}")));
+        let [main, spare] =
+            COPIES.map(|copy| load_intact::<Record>(self.base, &format!("{copy}/{name}.record")));
         let main = main?;
         let spare = spare?;
         let needs_repair = main != spare;
@@ -244,7 +251,8 @@ impl<'a> Records<'a> {
 
     fn save(&self, name: &str, record: &Record) -> anyhow::Result<()> {
         for copy in COPIES {
-            self.base.put(&format!("{copy}/{name}"), pass::seal(record))?;
+            self.base
+                .put(&format!("{copy}/{name}.record"), pass::seal(record))?;
         }
         Ok(())
     }

@@ -79,6 +79,15 @@ impl Stamper {
 
     /// An image in a shard has the shard's stamp.
     pub(super) fn of(self, item: &Item) -> u64 {
+        self.without_inode(item) ^ container_of(item).unwrap_or(item).inode.unwrap_or(0)
+    }
+
+    /// Whether a row with this stamp was made of this file.
+    pub(super) fn fits(self, stamp: u64, item: &Item) -> bool {
+        stamp == self.of(item) || stamp == self.without_inode(item) || stamp == self.released(item.changed)
+    }
+
+    fn without_inode(self, item: &Item) -> u64 {
         let file = container_of(item).unwrap_or(item);
         XxHash3_64::oneshot_with_seed(self.released(file.changed), &file.bytes.to_le_bytes())
     }

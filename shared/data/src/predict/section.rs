@@ -98,9 +98,7 @@ impl<'a> SectionRows<'a> {
 
     /// The position of the image or shard that a row was made of, if that has not changed.
     fn entry_of(&self, row: &Row) -> Option<usize> {
-        let is_unchanged = |item: &Item| {
-            row.stamp == self.stamper.of(item) || row.stamp == self.stamper.released(item.changed)
-        };
+        let is_unchanged = |item: &Item| self.stamper.fits(row.stamp, item);
         let folders = row.name.match_indices('/').map(|(slash, _)| &row.name[..=slash]);
         let keys = [&*row.name].into_iter().chain(folders);
         let candidates = keys.filter_map(|key| self.positions.get(key).copied());
@@ -185,6 +183,7 @@ impl<'a> SectionRows<'a> {
                         members.extend(known.into_iter().filter(|(_, slot)| !slot.counts).map(
                             |(name, slot)| {
                                 let item = Item {
+                                    inode: None,
                                     name: name.clone(),
                                     bytes: slot.row.bytes,
                                     changed: shard.changed,

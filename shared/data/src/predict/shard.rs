@@ -80,6 +80,7 @@ impl Shard {
         let end = stream::images(&self.entry(), self.is_alone, wants_bytes, &mut |image| {
             each(Member {
                 item: Item {
+                    inode: None,
                     name: image.name,
                     bytes: image.bytes,
                     changed: self.item.changed,

@@ -35,6 +35,7 @@ struct Saver<'a> {
     rows: Vec<Row>,
     bytes: usize,
     note: UnitNote,
+    saved_at: Instant,
 }
 
 pub(super) fn run(
@@ -50,6 +51,7 @@ pub(super) fn run(
         rows: Vec::new(),
         bytes: 0,
         note: UnitNote::default(),
+        saved_at: Instant::now(),
     };
     let outcome = saver.take_all(units, answered);
     if outcome.as_ref().is_err_and(|error| !error.is::<Overtaken>()) {
@@ -99,7 +101,11 @@ impl Saver<'_> {
                 self.note.findings.add(batch.findings);
                 let is_cautious =
                     pipeline.caution > Caution::None && (ticket.images == 1 || started.elapsed() < CAUTION);
-                if ticket.is_last || self.bytes >= FILE_BYTES || is_cautious {
+                if ticket.is_last
+                    || self.bytes >= FILE_BYTES
+                    || is_cautious
+                    || self.saved_at.elapsed() >= SAVE_EVERY
+                {
                     self.save()?;
                 }
                 pipeline.window.leave(ticket.images, ticket.bytes);
@@ -131,6 +137,7 @@ impl Saver<'_> {
         };
         let Pipeline { run, drawn, .. } = self.pipeline;
         self.bytes = 0;
+        self.saved_at = Instant::now();
         self.note.findings.seconds = self.watcher.lap();
         let is_first = run.save_rows(
             drawn,

@@ -92,6 +92,7 @@ impl<'a> LevelReader<'a> {
         let starts = row.name.match_indices('/').map(|(slash, _)| &row.name[..=slash]);
         let shard = starts.chain([""]).find_map(|start| self.shards.get(start));
         self.renamed.get(&row.name).cloned().unwrap_or_else(|| Item {
+            inode: None,
             name: row.name.clone(),
             bytes: row.bytes,
             changed: row.changed,

@@ -283,6 +283,7 @@ impl Filter {
         let origin = (name != key).then(|| Origin::Path(key.into()).into());
         Listed::of(
             Item {
+                inode: None,
                 name,
                 bytes,
                 changed,

@@ -180,7 +180,12 @@ fn without_labels_numbers_are_ids_only_if_they_are_unique() {
 #[test]
 fn lost_records_are_rebuilt_but_an_edited_table_is_never_replaced() {
     let bench = Bench::new("t.csv");
-    let damage = |copy: &str| bench.base.put(&format!("files/{copy}/t.csv"), "cut").unwrap();
+    let damage = |copy: &str| {
+        bench
+            .base
+            .put(&format!("files/{copy}/t.csv.record"), "cut")
+            .unwrap()
+    };
     assert!(bench.write(0, &["a.jpg"]).unwrap());
     for copy in ["main", "spare"] {
         damage(copy);

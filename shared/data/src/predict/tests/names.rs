@@ -102,3 +102,26 @@ fn a_cut_archive_and_a_backslash_do_not_pass_unnoticed() {
         assert!(table.contains(row), "{table}");
     }
 }
+
+#[test]
+fn a_tar_file_that_seems_to_end_early_gets_an_error_row() {
+    let bench = Bench::new(&[]);
+    let tar = tar_of(&[("1.jpg", b"one".to_vec())]);
+    let padded = |length: usize| [&tar[..], &vec![0; length - tar.len()]].concat();
+    bench.put("joined.tar", &tar.repeat(2));
+    bench.put(
+        "joined.tar.zst",
+        &zstd::encode_all(&tar.repeat(2)[..], 1).unwrap(),
+    );
+    bench.put("unfinished.tar", &padded(5 * 10_240));
+    bench.put("usual.tar", &padded(10_240));
+    bench.put("large-records.tar", &padded(1 << 16));
+    let counts = bench.summary().counts;
+    let errors = Vec::from_iter(counts.first_errors.iter().map(|error| &*error.name));
+    assert_eq!((counts.rows, errors.len()), (8, 3));
+    assert!(
+        errors
+            .iter()
+            .all(|name| name.starts_with("joined") || *name == "unfinished.tar")
+    );
+}

@@ -202,3 +202,22 @@ fn a_brighter_image_raises_the_white_of_all() {
         );
     }
 }
+
+#[test]
+fn files_of_one_length_and_time_keep_their_answers_when_they_are_renumbered() {
+    let bench = Bench::new(&[("0.jpg", "one"), ("1.jpg", "two"), ("2.jpg", "six")]);
+    for number in 0..3 {
+        fs::File::open(bench.path(&format!("source/{number}.jpg")))
+            .unwrap()
+            .set_modified(SystemTime::UNIX_EPOCH)
+            .unwrap();
+    }
+    bench.summary();
+    bench.rename("source/1.jpg", "source/0.jpg");
+    bench.rename("source/2.jpg", "source/1.jpg");
+    let (asked, table) = bench.run("t.csv").unwrap();
+    assert!(
+        asked == 0 && table.ends_with("0.jpg,two,1.0,model,\n1.jpg,six,1.0,model,\n"),
+        "{table}"
+    );
+}

@@ -15,6 +15,8 @@ use tar::{Archive, Entries, Entry};
 const HEADERS_BYTES_MAX: u64 = 1 << 20;
 
 const BLOCK_BYTES: u64 = 512;
+/// The usual size of a record, and the largest that is expected.
+const RECORD_BYTES: [u64; 2] = [20 * BLOCK_BYTES, 1 << 20];
 
 /// The oldest format has no magic.
 pub(super) fn has_magic(start: &[u8]) -> bool {
@@ -106,7 +108,9 @@ pub(super) fn each_in_place(
             take(archive_file(&mut entry))?;
         }
     }
-    Ok(())
+    // It is padded to whole records, whose size divides its length.
+    let record_bytes = 1 << archive.bytes.trailing_zeros().min(RECORD_BYTES[1].ilog2());
+    check_padding(tar.into_inner().inner, RECORD_BYTES[0].max(record_bytes))
 }
 
 /// Like [`each_in_place`], for a stream that cannot seek.
@@ -125,7 +129,25 @@ pub(super) fn each_in_stream(
             io::copy(&mut entry, &mut io::sink())?;
         }
     }
-    check_end(tar.into_inner().inner)
+    check_padding(tar.into_inner().inner, RECORD_BYTES[1])
+}
+
+/// The first block of zeros ends a tar file, even if damage has put it there.
+fn check_padding(rest: impl Read, record_bytes: u64) -> anyhow::Result<()> {
+    let bytes_max = record_bytes + BLOCK_BYTES;
+    let mut padding = Vec::new();
+    rest.take(bytes_max + 1)
+        .read_to_end(&mut padding)
+        .context("it is damaged or truncated")?;
+    ensure!(
+        padding.iter().all(|&byte| byte == 0),
+        "data follows its end, so images may be missing. It is damaged, or several were joined; `tar --ignore-zeros` unpacks all"
+    );
+    ensure!(
+        padding.len() as u64 <= bytes_max,
+        "it ends in many zeros, like an unfinished download, so images may be missing"
+    );
+    Ok(())
 }
 
 fn archive_file<'a, R: Read>(entry: &'a mut Entry<'_, R>) -> ArchiveFile<'a> {
