@@ -104,11 +104,15 @@ impl JobStatus {
             JobKind::Prediction => "table",
             JobKind::Conversion => "result",
         };
+        let mut images = self.image_count();
+        if self.phase != BuildPhase::Running && self.tasks_done > 0 && self.tasks_done < self.tasks_expected {
+            images += ", and any that interrupted tasks have saved";
+        }
         let mut facts = vec![
             ("source", printable(&self.source)),
             (out_label, printable(&self.out)),
             ("step", printable(&self.step)),
-            ("images", self.image_count()),
+            ("images", images),
             ("errors", grouped(self.errors)),
         ];
         facts.extend(

@@ -157,8 +157,18 @@ impl JobSite {
             note!("submitted build {id}");
             return Ok(());
         }
+        let view = Source::Running(group).job_view(&id, false).await?;
+        if matches!(
+            view.phase,
+            BuildPhase::Ended {
+                ending: Ending::Stopped(_),
+                ..
+            }
+        ) {
+            bail!(JobFailed(Box::new(view)));
+        }
         note!("continuing build {id}, which has begun the same work");
-        let kept = Source::Running(group).job_view(&id, false).await?.job.limit();
+        let kept = view.job.limit();
         if let Some(limit) = kept.filter(|_| kept != job.limit()) {
             note!("the build keeps its budget of {limit}; a budget can only be raised");
         }

@@ -184,7 +184,8 @@ fn net(package: &Package) -> anyhow::Result<Vec<u8>> {
 }
 
 async fn table(folder: &Path, name: &str, device: &str) -> anyhow::Result<Vec<Row>> {
-    let out = format!("{name}-{device}.jsonl");
+    // Beside the table of another device, it would take over those answers.
+    let out = format!("{name}-{device}/table.jsonl");
     let mut command = Command::new(std::env::current_exe()?);
     command
         .args([
@@ -196,6 +197,7 @@ async fn table(folder: &Path, name: &str, device: &str) -> anyhow::Result<Vec<Ro
         .current_dir(folder)
         .env("IMGCALC_DEVICE", device)
         .env_remove("IMGCALC_TO");
+    std::fs::create_dir(folder.join(&out).with_file_name(""))?;
     output(&mut command).await?;
     let text = std::fs::read_to_string(folder.join(out))?;
     Ok(text.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
