@@ -60,7 +60,9 @@ def measured(command: list[Any], out: Path) -> Run:
 
 def predicted(given: argparse.Namespace, name: str, *options: Any) -> Run:
     command = ["imgcalc", "predict", given.source, "--json", *(options if "--model" in options else ["--model", given.model, *given.how, *options])]
-    return measured([*command, "--out"], given.scratch / f"{name}.parquet")
+    # A table would take over the answers of one beside it.
+    (given.scratch / name).mkdir(exist_ok=True)
+    return measured([*command, "--out"], given.scratch / name / "table.parquet")
 
 
 def rate(given: argparse.Namespace) -> Table:
