@@ -95,7 +95,7 @@ pub enum PredictionOutcome {
     },
     /// The stored answers are known.
     Collected {
-        /// The number of sections of the source, at least 1.
+        /// The number of sections that need a check, at least 1.
         sections: u32,
         /// In turn 0, the rounds of earlier runs. Later, the round that has just ended, unless it was a census.
         rounds: Vec<Round>,

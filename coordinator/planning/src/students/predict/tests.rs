@@ -193,10 +193,7 @@ fn sixty_four_workers_are_forty_times_as_fast_as_one_on_ten_million_images() {
     let seconds = |workers: u64| {
         let of_round = |(next, round): (&Next, &Round)| {
             // A training is one unit. Other units have at least the 64 images of a lesson.
-            let units = next
-                .images
-                .div_ceil(64)
-                .clamp(1, crate::job::STEP_TASKS_MAX.into());
+            let units = next.images.div_ceil(64).max(1);
             round.findings.seconds * units.div_ceil(workers) as f64 / units as f64 + START + DRAW * 1e7
         };
         COMMAND * 1e7 + folder.nexts.iter().zip(&folder.rounds).map(of_round).sum::<f64>()
