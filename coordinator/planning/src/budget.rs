@@ -10,7 +10,7 @@
 //!
 //! [`crate::plan::Outlook`] decides when.
 
-use crate::build::{Amendment, Build, BuildId};
+use crate::build::{Amendment, Build};
 pub use crate::limit::{CutScope, Cutoff, Grant, Limit};
 use serde::{Deserialize, Serialize};
 
@@ -134,13 +134,6 @@ impl Build {
         }
         found
     }
-}
-
-/// The refusal of a raise whose unit differs from that of the present budget.
-pub(crate) fn other_unit(id: &BuildId, present: Limit, raised: Limit) -> Option<String> {
-    (!present.has_unit_of(raised)).then(|| {
-        format!("budget = {raised}: build {id} has a budget of {present}; raise it in the same unit")
-    })
 }
 
 /// The refusal of a budget. `least_seconds` are the worker seconds that the whole build needs.

@@ -266,6 +266,6 @@ impl Job {
         let Amendment::Grant(grant) = amendment else {
             return Some(self.not_a_search());
         };
-        crate::budget::other_unit(&self.id(), self.limit()?, grant.limit)
+        crate::limit::other_unit(&self.id(), self.limit()?, grant.limit)
     }
 }

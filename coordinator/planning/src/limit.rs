@@ -207,6 +207,13 @@ impl fmt::Display for Limit {
     }
 }
 
+/// The refusal of a raise whose unit differs from that of the present budget.
+pub(crate) fn other_unit(id: &impl std::fmt::Display, present: Limit, raised: Limit) -> Option<String> {
+    (!present.has_unit_of(raised)).then(|| {
+        format!("budget = {raised}: build {id} has a budget of {present}; raise it in the same unit")
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

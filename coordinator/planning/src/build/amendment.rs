@@ -1,8 +1,8 @@
 //! Requests that are made after a build was submitted.
 
 use super::{Build, is_class};
-use crate::budget::other_unit;
 use crate::confirm::{Confirm, Goal};
+use crate::limit::other_unit;
 use crate::limit::{CutScope, Cutoff, Grant};
 use crate::search::{Budget, PARALLEL_MAX};
 use imgcalc_shared::dataset::{Splits, Subset};
