@@ -81,7 +81,7 @@ pub fn predict(sandbox: &Sandbox, start: impl Fn(&mut Command) -> Running, logs:
                 .command(&predict)
                 .args(["--faster", "--out=table/pools.csv", "--pools=pools.toml"]),
         );
-    let notes = sandbox.path("table/.pools.csv.imgcalc/round.0/predict");
+    let notes = sandbox.path("table/.pools.csv.imgcalc/answers");
     assert!(
         within(PATIENCE, || notes.exists() && !files(&notes).is_empty()),
         "{}\n{}",
