@@ -155,7 +155,7 @@ python-release: setup
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats
 
-$(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
+$(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-sim gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
 $(addprefix set-up-,coco dashboards lint loaders optuna peers pretrained pyarrow python python-package pytorch servers trackers turbo zstandard): set-up-%:
@@ -168,6 +168,7 @@ $(addprefix set-up-,azurite lint-js): set-up-%:
 	@cluster/setup/npm.sh $*
 
 set-up-cuda set-up-gpu-stand-in: set-up-libtorch
+set-up-gpu-sim: set-up-onnxruntime
 
 # conda.sh would install it too, but not safely in parallel.
 $(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu seaweedfs wasm): set-up-zstandard

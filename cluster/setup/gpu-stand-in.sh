@@ -6,7 +6,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 source=$root/tests/gpu
 torch=$root/.deps/libtorch
 dest=$root/.deps/gpu-stand-in
-want=$(cat "$0" "$torch/stamp" "$source"/* | cksum)
+want=$(cat "$0" "$torch/stamp" "$source"/*.cpp "$source"/*.h | cksum)
 [ "$(cat "$dest/stamp" 2>/dev/null)" != "$want" ] || exit 0
 
 echo "gpu-stand-in.sh: compiling the stand-in for a GPU into .deps/gpu-stand-in" >&2

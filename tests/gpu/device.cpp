@@ -13,17 +13,6 @@ const std::vector<int> &visible = *new std::vector<int>(find_visible());
 thread_local c10::DeviceIndex current = 0;
 c10::Device gpu() { return {c10::kCUDA, current}; }
 
-__attribute__((format(printf, 1, 2))) void note(const char *format, ...) {
-    static const int file = !getenv("STANDIN_LOG") ? -1
-        : open((setting("STANDIN_LOG") + "/" + std::to_string(getpid()) + ".log").c_str(),
-               O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-    if (file < 0) return;
-    va_list arguments;
-    va_start(arguments, format);
-    vdprintf(file, (std::string(format) + "\n").c_str(), arguments);
-    va_end(arguments);
-}
-
 // Never destroyed: autograd's threads may outlive the static destructors.
 std::mutex &lock = *new std::mutex;
 

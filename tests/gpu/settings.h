@@ -1,10 +1,14 @@
-// The settings that both libraries read from the environment.
+// The settings that all these libraries read from the environment, and their log.
 
 #pragma once
 
+#include <cstdarg>
+#include <cstdio>
 #include <cstdlib>
+#include <fcntl.h>
 #include <sstream>
 #include <string>
+#include <unistd.h>
 #include <vector>
 
 namespace {
@@ -19,7 +23,7 @@ std::vector<int> numbers(const std::string &text) {
 }
 
 // The machine's number for each GPU that this process sees.
-std::vector<int> find_visible() {
+[[maybe_unused]] std::vector<int> find_visible() {
     const int gpus = std::stoi(setting("STANDIN_GPUS", "1"));
     std::vector<int> all;
     if (!getenv("CUDA_VISIBLE_DEVICES"))
@@ -29,6 +33,18 @@ std::vector<int> find_visible() {
         all.push_back(gpu);
     }
     return all;
+}
+
+// Adds a line to this process's file in the folder STANDIN_LOG.
+__attribute__((unused, format(printf, 1, 2))) void note(const char *format, ...) {
+    static const int file = !getenv("STANDIN_LOG") ? -1
+        : open((setting("STANDIN_LOG") + "/" + std::to_string(getpid()) + ".log").c_str(),
+               O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (file < 0) return;
+    va_list arguments;
+    va_start(arguments, format);
+    vdprintf(file, (std::string(format) + "\n").c_str(), arguments);
+    va_end(arguments);
 }
 
 } // namespace

@@ -29,7 +29,6 @@
 #include <torch/library.h>
 
 #include <atomic>
-#include <cstdarg>
 #include <fcntl.h>
 #include <map>
 #include <mutex>
