@@ -7,6 +7,7 @@ pub mod huffman;
 mod jpeg;
 mod levels;
 mod limits;
+mod model_input;
 mod others;
 mod scaled;
 mod unread;

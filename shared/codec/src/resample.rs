@@ -1,10 +1,15 @@
 //! Resizes pictures to the very levels that Pillow and PyTorch give, and to within one level of OpenCV's. [`Picture::scaled`] is faster,
 //! but rounds in another order, and a model notices that. All three scale one axis after the other, with weights in fixed point.
 
+#[cfg(target_arch = "x86_64")]
+mod avx2;
+#[cfg(test)]
+mod tests;
+
 use crate::Picture;
-use imgcalc_shared::fit::{Filter, Frame, Resize, Steps};
+use imgcalc_shared::fit::{Filter, Frame, Resize, Steps, Window};
 use imgcalc_shared::format::Size;
-use multiversion::multiversion;
+use multiversion::{multiversion, target::match_target};
 use std::f64::consts::PI;
 use std::ops::Range;
 
@@ -18,9 +23,119 @@ const RUN: usize = 8;
 
 /// How one axis is scaled.
 struct Taps {
-    /// For each pixel of the result, its first source pixel and the weights from there on.
-    each: Vec<(usize, Vec<i32>)>,
+    /// For each pixel of the result, its source pixels. Neither their start nor their end ever falls.
+    spans: Vec<Range<usize>>,
+    /// One for each of those.
+    weights: Vec<i32>,
     bits: u32,
+}
+
+/// Makes a model's input of pictures of one size, and says beforehand which of their pixels it needs.
+pub(crate) struct Resampler {
+    steps: Steps,
+    /// Across and down; `None` if the picture keeps its size.
+    taps: Option<[Taps; 2]>,
+    is_down_first: bool,
+    /// The size of the input, if it is picked from that of [`Resize::via`].
+    picked: Option<Size>,
+}
+
+/// The pixels in a window of a picture.
+struct Source<'a> {
+    samples: &'a [u8],
+    channels: usize,
+    window: Window,
+}
+
+impl Source<'_> {
+    fn of(part: &Picture, window: Window) -> Source<'_> {
+        Source {
+            samples: &part.samples,
+            channels: part.channels.into(),
+            window,
+        }
+    }
+
+    /// The samples from this pixel of the whole picture on.
+    #[inline(always)]
+    fn row(&self, y: usize, x: usize) -> &[u8] {
+        let Window { top, left, size } = self.window;
+        &self.samples[((y - top as usize) * size.width as usize + x - left as usize) * self.channels..]
+    }
+}
+
+fn window(across: Range<usize>, down: Range<usize>) -> Window {
+    Window {
+        top: down.start as u32,
+        left: across.start as u32,
+        size: Size {
+            height: down.len() as u32,
+            width: across.len() as u32,
+        },
+    }
+}
+
+impl Resampler {
+    pub(crate) fn new(from: Size, resize: Resize, input: Size) -> Resampler {
+        let steps = resize.frame.steps(from, resize.via.unwrap_or(input));
+        let scaled = steps.scaled;
+        let Window { top, left, size } = steps.copied.source;
+        let taps = (scaled != from).then(|| {
+            [
+                Taps::new(resize.filter, from.width, scaled.width, left..left + size.width),
+                Taps::new(resize.filter, from.height, scaled.height, top..top + size.height),
+            ]
+        });
+        // Pillow 13 scales the columns first if the height shrinks by more than twice as many pixels as the width.
+        let is_tall = from.height.saturating_sub(scaled.height) > 2 * from.width.saturating_sub(scaled.width);
+        let is_pillow = matches!(
+            resize.filter,
+            Filter::Bilinear | Filter::Bicubic | Filter::Lanczos
+        );
+        Resampler {
+            steps,
+            taps,
+            is_down_first: is_tall && is_pillow,
+            picked: resize.via.map(|_| input),
+        }
+    }
+
+    /// The pixels on which the input depends.
+    pub(crate) fn window(&self) -> Window {
+        match &self.taps {
+            Some([across, down]) => window(across.range(), down.range()),
+            None => self.steps.copied.source,
+        }
+    }
+
+    /// `part` has the pixels in `held`, which must cover [`Resampler::window`].
+    pub(crate) fn apply(&self, part: &Picture, held: Window) -> Picture {
+        let source = Source::of(part, held);
+        let picture = match &self.taps {
+            Some([across, down]) if self.is_down_first => {
+                let short = convolved(&source, &Taps::same(across.range()), down);
+                let rows = 0..down.spans.len();
+                let source = Source::of(&short, window(across.range(), rows.clone()));
+                convolved(&source, across, &Taps::same(rows))
+            }
+            Some([across, down]) => convolved(&source, across, down),
+            None => {
+                let Window { top, left, size } = self.window();
+                let width = size.width as usize * source.channels;
+                let rows = (top..top + size.height).map(|y| &source.row(y as usize, left as usize)[..width]);
+                Picture {
+                    size,
+                    channels: part.channels,
+                    samples: Vec::from_iter(rows).concat(),
+                }
+            }
+        };
+        let picture = picture.padded(self.steps.copied.target, self.steps.result, Frame::GREY);
+        match self.picked {
+            Some(size) => picture.picked(size),
+            None => picture,
+        }
+    }
 }
 
 impl Picture {
@@ -29,56 +144,8 @@ impl Picture {
     /// # Panics
     /// If the picture is empty, or lacks samples.
     pub fn resized(&self, resize: Resize, input: Size) -> Picture {
-        if let Some(via) = resize.via {
-            return self.resized(Resize { via: None, ..resize }, via).picked(input);
-        }
-        let Steps {
-            scaled,
-            copied,
-            result,
-        } = resize.frame.steps(self.size, input);
-        if scaled == self.size {
-            return self
-                .clone()
-                .cropped(copied.source)
-                .padded(copied.target, result, Frame::GREY);
-        }
-        let part = copied.source;
-        let across = Taps::new(
-            resize.filter,
-            self.size.width,
-            scaled.width,
-            part.left..part.left + part.size.width,
-        );
-        let down = Taps::new(
-            resize.filter,
-            self.size.height,
-            scaled.height,
-            part.top..part.top + part.size.height,
-        );
-        let convolve = if self.channels == 1 {
-            convolved::<1>
-        } else {
-            convolved::<3>
-        };
-        let same = |pixels: u32| Taps::new(Filter::Nearest, pixels, pixels, 0..pixels);
-        // Pillow 13 scales the columns first if the height shrinks by more than twice as many pixels as the width.
-        let is_tall =
-            self.size.height.saturating_sub(scaled.height) > 2 * self.size.width.saturating_sub(scaled.width);
-        let picture = if is_tall
-            && matches!(
-                resize.filter,
-                Filter::Bilinear | Filter::Bicubic | Filter::Lanczos
-            ) {
-            convolve(
-                &convolve(self, &same(self.size.width), &down),
-                &across,
-                &same(part.size.height),
-            )
-        } else {
-            convolve(self, &across, &down)
-        };
-        picture.padded(copied.target, result, Frame::GREY)
+        let whole = window(0..self.size.width as usize, 0..self.size.height as usize);
+        Resampler::new(self.size, resize, input).apply(self, whole)
     }
 
     /// The pixel under each centre. Unlike [`Filter::Nearest`], it is found in integers, as `worker/export/model_input.py` does.
@@ -108,7 +175,35 @@ pub(crate) fn picked(from: u32, to: u32) -> impl Iterator<Item = usize> {
 
 /// Scales the rows, and then the columns.
 #[multiversion(targets("x86_64+avx2"))]
-fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Taps) -> Picture {
+fn convolved(source: &Source<'_>, across: &Taps, down: &Taps) -> Picture {
+    let samples = match_target! {
+        "x86_64+avx2" => if down.bits != OPENCV_BITS && across.range().len() * source.channels >= avx2::SIDE {
+            avx2::convolved(source, across, down)
+        } else {
+            portable(source, across, down)
+        },
+        _ => portable(source, across, down),
+    };
+    Picture {
+        size: Size {
+            height: down.spans.len() as u32,
+            width: across.spans.len() as u32,
+        },
+        channels: source.channels as u16,
+        samples,
+    }
+}
+
+fn portable(source: &Source<'_>, across: &Taps, down: &Taps) -> Vec<u8> {
+    if source.channels == 1 {
+        with_channels::<1>(source, across, down)
+    } else {
+        with_channels::<3>(source, across, down)
+    }
+}
+
+#[multiversion(targets("x86_64+avx2"))]
+fn with_channels<const CHANNELS: usize>(source: &Source<'_>, across: &Taps, down: &Taps) -> Vec<u8> {
     // OpenCV keeps seven more bits between the passes, and shortens each product of the second.
     let is_opencv = down.bits == OPENCV_BITS;
     let (dropped, bits) = if is_opencv { (16, 2) } else { (0, down.bits) };
@@ -116,23 +211,24 @@ fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Tap
     let half = if is_opencv { 0 } else { 1 << (shift - 1) };
     let most = if is_opencv { i16::MAX.into() } else { 255 };
     let level = |sum: i32| ((sum + (1 << (bits - 1))) >> bits).clamp(0, 255);
-    let width = across.each.len() * CHANNELS;
-    let source_width = picture.size.width as usize * CHANNELS;
-    let top = down.each.first().map_or(0, |(first, _)| *first);
-    let bottom = down
-        .each
-        .last()
-        .map_or(0, |(first, weights)| first + weights.len())
-        .min(picture.size.height as usize);
+    let width = across.spans.len() * CHANNELS;
+    let source_width = across.range().len() * CHANNELS;
+    let left = across.range().start;
+    let top = down.range().start;
+    let bottom = down.range().end;
     // A pixel is moved as four samples, which takes one instruction. So rows and columns have room after their last pixel.
     let vectors = (width + RUN * CHANNELS + 4).div_ceil(LANES);
     let mut rows = vec![[0_i16; LANES]; (bottom - top) * vectors];
-    let mut columns = vec![[0_u8; LANES + 4]; picture.size.width as usize];
-    let mut scaled = vec![[0_i16; LANES + 4]; across.each.len().next_multiple_of(RUN)];
+    let mut columns = vec![[0_u8; LANES + 4]; across.range().len()];
+    let mut scaled = vec![[0_i16; LANES + 4]; across.spans.len().next_multiple_of(RUN)];
     let together = LANES / CHANNELS;
-    let strips = picture.samples[top * source_width..bottom * source_width].chunks(together * source_width);
-    for (strip, rows) in strips.zip(rows.chunks_mut(together * vectors)) {
-        for (nth, row) in (0..together).zip(strip.chunks_exact(source_width)) {
+    for (start, rows) in down
+        .range()
+        .step_by(together)
+        .zip(rows.chunks_mut(together * vectors))
+    {
+        for (nth, y) in (0..together).zip(start..bottom) {
+            let row = &source.row(y, left)[..source_width];
             let lane = nth * CHANNELS;
             let mut done = 0;
             while let Some(pixels) = row.get(done * CHANNELS..(done + RUN) * CHANNELS + 4) {
@@ -149,9 +245,9 @@ fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Tap
                 column[lane..lane + CHANNELS].copy_from_slice(pixel);
             }
         }
-        for ((first, weights), out) in across.each.iter().zip(&mut scaled) {
+        for ((first, weights), out) in across.each().zip(&mut scaled) {
             let mut sums = [0; LANES];
-            for (column, &weight) in columns[*first..].iter().zip(weights) {
+            for (column, &weight) in columns[first - left..].iter().zip(weights) {
                 for lane in 0..LANES {
                     sums[lane] += i32::from(column[lane]) * weight;
                 }
@@ -170,9 +266,9 @@ fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Tap
             }
         }
     }
-    let mut samples = Vec::with_capacity(width * down.each.len());
+    let mut samples = Vec::with_capacity(width * down.spans.len());
     let mut row = vec![[0; LANES]; vectors];
-    for (first, weights) in &down.each {
+    for (first, weights) in down.each() {
         for (at, out) in row.iter_mut().enumerate() {
             let mut sums = [0; LANES];
             for (source, &weight) in (first - top..bottom - top).zip(weights) {
@@ -187,86 +283,104 @@ fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Tap
         }
         samples.extend_from_slice(&row.as_flattened()[..width]);
     }
-    Picture {
-        size: Size {
-            height: down.each.len() as u32,
-            width: across.each.len() as u32,
-        },
-        channels: picture.channels,
-        samples,
-    }
+    samples
 }
 
 impl Taps {
     /// For a part of the result of scaling `from` pixels to `to`.
     fn new(filter: Filter, from: u32, to: u32, part: Range<u32>) -> Taps {
         let step = f64::from(from) / f64::from(to);
-        // PyTorch's precision depends on the largest weight, which is often at an edge.
-        let edges = [0, to - 1].map(|pixel| weights(filter, pixel, step, from));
-        let exact = Vec::from_iter(part.map(|pixel| weights(filter, pixel, step, from)));
-        let largest = exact
-            .iter()
-            .chain(&edges)
-            .flat_map(|(_, weights)| weights)
-            .copied()
-            .fold(0.0, f64::max);
-        let fixed = |weight: f64, bits: u32| (weight * f64::from(1 << bits)).round() as i32;
+        let mut exact = Vec::with_capacity(8 * part.len());
+        let spans = Vec::from_iter(part.map(|pixel| add_weights(filter, pixel, step, from, &mut exact)));
+        let fixed =
+            |weight: f64, bits: u32| (weight * f64::from(1 << bits) + 0.5_f64.copysign(weight)) as i32;
         let bits = match filter {
             Filter::OpenCv => OPENCV_BITS,
-            Filter::TorchBilinear | Filter::TorchBicubic => (1..PILLOW_BITS)
-                .find(|bits| fixed(largest, bits + 1) > i16::MAX.into())
-                .unwrap_or(PILLOW_BITS),
-            _ => PILLOW_BITS,
+            Filter::TorchBilinear | Filter::TorchBicubic => {
+                // PyTorch's precision depends on the largest weight, which is often at an edge.
+                let edges = [0, to - 1].map(|pixel| weights(filter, pixel, step, from).1);
+                let largest = exact
+                    .iter()
+                    .chain(edges.iter().flatten())
+                    .copied()
+                    .fold(0.0, f64::max);
+                (1..PILLOW_BITS)
+                    .find(|bits| fixed(largest, bits + 1) > i16::MAX.into())
+                    .unwrap_or(PILLOW_BITS)
+            }
+            Filter::Nearest | Filter::Bilinear | Filter::Bicubic | Filter::Lanczos => PILLOW_BITS,
         };
-        let each = exact.into_iter().map(|(first, weights)| {
-            (
-                first,
-                weights.into_iter().map(|weight| fixed(weight, bits)).collect(),
-            )
-        });
         Taps {
-            each: each.collect(),
+            spans,
+            weights: exact.iter().map(|&weight| fixed(weight, bits)).collect(),
             bits,
         }
+    }
+
+    /// Leaves these pixels as they are.
+    fn same(pixels: Range<usize>) -> Taps {
+        Taps {
+            weights: vec![1 << PILLOW_BITS; pixels.len()],
+            spans: pixels.map(|pixel| pixel..pixel + 1).collect(),
+            bits: PILLOW_BITS,
+        }
+    }
+
+    /// The source pixels of all.
+    fn range(&self) -> Range<usize> {
+        self.spans[0].start..self.spans[self.spans.len() - 1].end
+    }
+
+    /// For each pixel of the result, its first source pixel and the weights from there on.
+    fn each(&self) -> impl Iterator<Item = (usize, &[i32])> {
+        let mut done = 0;
+        self.spans.iter().map(move |span| {
+            done += span.len();
+            (span.start, &self.weights[done - span.len()..done])
+        })
     }
 }
 
 /// The first source pixel for a pixel of the result, and weights that add up to 1.
 pub(crate) fn weights(filter: Filter, pixel: u32, step: f64, from: u32) -> (usize, Vec<f64>) {
+    let mut weights = Vec::new();
+    (
+        add_weights(filter, pixel, step, from, &mut weights).start,
+        weights,
+    )
+}
+
+/// Appends those weights, and returns their source pixels.
+fn add_weights(filter: Filter, pixel: u32, step: f64, from: u32, all: &mut Vec<f64>) -> Range<usize> {
     let centre = (f64::from(pixel) + 0.5) * step;
-    let (radius, kernel): (f64, fn(f64) -> f64) = match filter {
-        Filter::Nearest => {
-            // Pillow adds up the steps, and the errors of that sum decide between two equally near pixels.
-            let centre = (0..pixel).fold(step / 2.0, |sum, _| sum + step);
-            return (centre as usize, vec![1.0]);
-        }
-        Filter::Bilinear | Filter::TorchBilinear | Filter::OpenCv => (1.0, |x| 1.0 - x),
-        Filter::Bicubic | Filter::TorchBicubic => (2.0, |x| {
-            if x < 1.0 {
-                (1.5 * x - 2.5) * x * x + 1.0
-            } else {
-                0.5 * (1.0 - x) * (2.0 - x).powi(2)
-            }
-        }),
-        Filter::Lanczos => (3.0, |x| {
-            if x == 0.0 {
-                1.0
-            } else {
-                3.0 * (PI * x).sin() * (PI * x / 3.0).sin() / (PI * x).powi(2)
-            }
-        }),
-    };
     let spread = if filter == Filter::OpenCv {
         1.0
     } else {
         step.max(1.0)
     };
-    let [first, end] = [-radius, radius].map(|offset| ((centre + offset * spread + 0.5) as u32).min(from));
-    let raw =
-        Vec::from_iter((first..end).map(|source| kernel((f64::from(source) + 0.5 - centre).abs() / spread)));
-    let sum: f64 = raw.iter().sum();
-    (
-        first as usize,
-        raw.into_iter().map(|weight| weight / sum).collect(),
-    )
+    let radius = match filter {
+        Filter::Nearest => {
+            // Pillow adds up the steps, and the errors of that sum decide between two equally near pixels.
+            let centre = (0..pixel).fold(step / 2.0, |sum, _| sum + step);
+            all.push(1.0);
+            return centre as usize..centre as usize + 1;
+        }
+        Filter::Bilinear | Filter::TorchBilinear | Filter::OpenCv => 1,
+        Filter::Bicubic | Filter::TorchBicubic => 2,
+        Filter::Lanczos => 3,
+    };
+    let kernel = |x: f64| match radius {
+        1 => 1.0 - x,
+        2 if x < 1.0 => (1.5 * x - 2.5) * x * x + 1.0,
+        2 => 0.5 * (1.0 - x) * (2.0 - x).powi(2),
+        _ if x == 0.0 => 1.0,
+        _ => 3.0 * (PI * x).sin() * (PI * x / 3.0).sin() / (PI * x).powi(2),
+    };
+    let [first, end] =
+        [-radius, radius].map(|offset| ((centre + f64::from(offset) * spread + 0.5) as u32).min(from));
+    let start = all.len();
+    all.extend((first..end).map(|source| kernel((f64::from(source) + 0.5 - centre).abs() / spread)));
+    let sum: f64 = all[start..].iter().sum();
+    all[start..].iter_mut().for_each(|weight| *weight /= sum);
+    first as usize..end as usize
 }

@@ -18,8 +18,8 @@ use imgcalc_codec::encoded::is_encoded;
 use imgcalc_codec::image_file::{Decoded, Levels, ScaledReader};
 use imgcalc_codec::{Picture, prepare};
 use imgcalc_native::avif::decode_fitted;
-use imgcalc_native::jpeg::decode_for_model;
-use imgcalc_shared::fit::{Fit, Geometry};
+use imgcalc_native::jpeg::{decode_for_model, model_input};
+use imgcalc_shared::fit::{Fit, Geometry, Resize};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
@@ -204,7 +204,10 @@ impl Image {
         {
             // The students' picture is the model's input.
             Some(input) => Ok(Prepared::Picture(input.clone())),
-            None => planes::for_model(&self.upright(model)?, model),
+            None => match self.cropped(model.reading_files(), model.size, model.channels)? {
+                Some(input) => Ok(Prepared::Picture(input)),
+                None => planes::for_model(&self.upright(model)?, model),
+            },
         }
     }
 
@@ -237,6 +240,11 @@ impl Image {
         } = *self.package;
         cached(&self.stored, || {
             if let Some(model) = &self.package.model {
+                if let Geometry::Model(resize) = fit.geometry()
+                    && let Some(picture) = self.cropped(resize, size, model.channels)?
+                {
+                    return Ok(picture);
+                }
                 return Ok(self.upright(model)?.fitted(size, fit)?);
             }
             let (picture, source_size) = match self.contents()? {
@@ -266,6 +274,19 @@ impl Image {
         let decoded = decoder(fit).map_err(InputError::Undecodable)?;
         self.levels.get_or_init(|| decoded.levels(fit));
         Ok(decoded)
+    }
+
+    /// [`Image::upright`] resized, if it is a JPEG file that need not be decoded whole for that.
+    fn cropped(&self, resize: Resize, size: Size, channels: u16) -> Result<Option<Picture>, InputError> {
+        let Contents::Original(file) = self.contents()? else {
+            return Ok(None);
+        };
+        Ok(
+            model_input(file, resize, size, channels).map(|(picture, source_size)| {
+                self.size.get_or_init(|| source_size);
+                picture
+            }),
+        )
     }
 
     /// Its whole picture, with the pixels that Pillow reads. It is too large to keep.

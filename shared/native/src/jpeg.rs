@@ -1,14 +1,19 @@
 //! JPEG files with the very pixels that Pillow reads. Another decoder rounds differently, which changes some of a model's answers.
 
+#[cfg(test)]
+mod tests;
+
 use image::RgbImage;
 use image::metadata::Orientation;
+use imgcalc_codec::Picture;
 use imgcalc_codec::image_file::{Decoded, Jpeg, Source, decode_with, is_jpeg};
-use imgcalc_shared::fit::Fit;
+use imgcalc_shared::fit::{Fit, Resize};
 use imgcalc_shared::format::Size;
 use mozjpeg::decompress::DecompressBuilder;
-use mozjpeg::{Decompress, Marker};
+use mozjpeg::{ColorSpace, Decompress, Marker};
 use mozjpeg_sys::{jpeg_common_struct, jpeg_error_mgr, jpeg_std_error};
 use std::ffi::c_int;
+use std::panic::catch_unwind;
 
 /// libjpeg's `DSTATE_READY`. In later states, it reads the scans.
 const HEADERS_READ: c_int = 202;
@@ -30,14 +35,30 @@ pub fn decode_for_model(
     )
 }
 
+/// What [`Picture::resized`] makes of the picture of [`decode_for_model`], and the size of that. Only the part that the model sees
+/// is decoded. `None` leaves the file to that function; see [`Jpeg::model_input`].
+pub fn model_input(file: &[u8], resize: Resize, input: Size, channels: u16) -> Option<(Picture, Size)> {
+    let jpeg = Jpeg::open(file).ok()?;
+    // libjpeg judges the headers, so that both ways accept the same files.
+    let colours = catch_unwind(|| Some(strict().from_mem(file).ok()?.color_space())).ok()??;
+    if !matches!(colours, ColorSpace::JCS_YCbCr | ColorSpace::JCS_GRAYSCALE) {
+        return None;
+    }
+    jpeg.model_input(resize, input, channels)
+}
+
 /// For a file that has been accepted before: data that ends early gives grey.
 pub fn read(file: &[u8]) -> Result<Source, String> {
     Jpeg::open(file)?;
     read_with(Decompress::builder(), file)
 }
 
-/// Gives up at any warning about the scans, such as that their data ends early.
 fn read_strictly(file: &[u8]) -> Result<Source, String> {
+    read_with(strict(), file)
+}
+
+/// Gives up at any warning about the scans, such as that their data ends early.
+fn strict() -> DecompressBuilder<'static> {
     extern "C-unwind" fn give_up(_: &mut jpeg_common_struct) {
         std::panic::resume_unwind(Box::new(()));
     }
@@ -55,7 +76,7 @@ fn read_strictly(file: &[u8]) -> Result<Source, String> {
     };
     errors.error_exit = Some(give_up);
     errors.emit_message = Some(on_message);
-    read_with(Decompress::builder().with_err(errors), file)
+    Decompress::builder().with_err(errors)
 }
 
 /// libjpeg reports errors by unwinding, which [`decode_with`] catches.

@@ -42,7 +42,7 @@ impl Huffman {
 
     /// The symbol and the length of the code that these bits start with, from the highest on.
     #[inline(always)]
-    fn code(&self, bits: u64) -> Option<(u8, u32)> {
+    pub(super) fn code(&self, bits: u64) -> Option<(u8, u32)> {
         let (symbol, length) = self.quick[(bits >> (64 - QUICK_BITS)) as usize];
         if length > 0 {
             return Some((symbol, length.into()));

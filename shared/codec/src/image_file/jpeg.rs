@@ -6,6 +6,8 @@ mod scans;
 mod tables;
 #[cfg(test)]
 mod tests;
+#[cfg(target_arch = "x86_64")]
+mod window;
 
 use super::limits::SCANS_MAX;
 use super::{Source, admit};

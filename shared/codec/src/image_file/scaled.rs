@@ -168,7 +168,7 @@ impl ScaledReader {
     }
 }
 
-fn upright_size(jpeg: &Jpeg<'_>) -> Size {
+pub(super) fn upright_size(jpeg: &Jpeg<'_>) -> Size {
     let [width, height] = jpeg.sides.map(|side| side as u32);
     let size = Size { height, width };
     if swaps_sides(jpeg.orientation()) {
@@ -179,7 +179,7 @@ fn upright_size(jpeg: &Jpeg<'_>) -> Size {
 }
 
 /// Whether the upright image has the file's rows, and its columns, in reverse order.
-fn flips(orientation: Orientation) -> [bool; 2] {
+pub(super) fn flips(orientation: Orientation) -> [bool; 2] {
     match orientation {
         Orientation::NoTransforms | Orientation::Rotate90FlipH => [false, false],
         Orientation::FlipHorizontal | Orientation::Rotate270 => [false, true],

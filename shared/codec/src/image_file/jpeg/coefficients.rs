@@ -118,7 +118,7 @@ impl Jpeg<'_> {
 }
 
 /// The place of frequency (i, j) among the codes of a block.
-fn zigzag(i: usize, j: usize) -> usize {
+pub(super) const fn zigzag(i: usize, j: usize) -> usize {
     let diagonal = i + j;
     if diagonal > 7 {
         return 63 - zigzag(7 - i, 7 - j);

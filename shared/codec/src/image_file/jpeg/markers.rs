@@ -19,7 +19,7 @@ pub struct Jpeg<'a> {
     /// For each channel: its id, its blocks across and down in a group (four bits each), and its quantisation table.
     pub(super) channels: &'a [[u8; 3]],
     /// Whether each scan contains whole channels, not only some of their coefficients or bits.
-    pub(super) sequential: bool,
+    pub(crate) sequential: bool,
     pub(super) scans: Vec<Scan<'a>>,
     /// Holds the tables and the interval for the next scan.
     next: Scan<'a>,

@@ -33,12 +33,7 @@ impl Jpeg<'_> {
         strictly: impl FnOnce() -> Option<T>,
         leniently: impl FnOnce() -> Result<T, String>,
     ) -> Result<T, String> {
-        let trusted = self
-            .bytes()
-            .len()
-            .saturating_mul(TRUSTED_PER_BYTE)
-            .max(TRUSTED_PIXELS);
-        if self.sides[0] * self.sides[1] <= trusted
+        if self.is_trusted()
             && self.check_coverage().is_ok()
             && let Some(decoded) = strictly()
         {
@@ -46,6 +41,12 @@ impl Jpeg<'_> {
         }
         self.check_whole()?;
         leniently()
+    }
+
+    /// Whether its pixels may get memory before its data is known to be whole.
+    pub(crate) fn is_trusted(&self) -> bool {
+        let by_length = self.bytes().len().saturating_mul(TRUSTED_PER_BYTE);
+        self.sides[0] * self.sides[1] <= by_length.max(TRUSTED_PIXELS)
     }
 
     /// Fails if the data ends early. It takes at most eight bytes of memory for each block.

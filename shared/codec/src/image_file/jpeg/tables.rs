@@ -15,11 +15,14 @@ pub(super) struct Table {
     pub(super) codes: Huffman,
     /// Only for the AC coefficients of a sequential scan.
     pub(super) skips: Option<Skips>,
+    /// Filled when a window is first decoded with it.
+    #[cfg(target_arch = "x86_64")]
+    pub(super) entries: std::cell::OnceCell<Vec<super::window::Entry>>,
 }
 
 struct Known {
-    /// Whether it has skips; and its counts and symbols, or else the place of a standard table.
-    key: (bool, Vec<u8>),
+    /// Whether it is for AC coefficients; whether it has skips; and its counts and symbols, or else the place of a standard table.
+    key: (bool, bool, Vec<u8>),
     /// The size of the files that it has served.
     bytes: usize,
     table: Rc<Table>,
@@ -28,10 +31,19 @@ struct Known {
 impl Table {
     /// The table at this place, for a file of so many bytes. `None` if it is missing or damaged.
     pub(super) fn of(scan: &Scan<'_>, place: u8, bytes: usize) -> Option<Rc<Table>> {
+        Table::find(scan, place, place >= 4 && scan.band[0] == 0, bytes)
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    pub(super) fn without_skips(scan: &Scan<'_>, place: u8) -> Option<Rc<Table>> {
+        Table::find(scan, place, false, 0)
+    }
+
+    fn find(scan: &Scan<'_>, place: u8, has_skips: bool, bytes: usize) -> Option<Rc<Table>> {
         thread_local! { static LATEST: RefCell<Vec<Known>> = const { RefCell::new(Vec::new()) }; }
         let stated = *scan.tables.get(usize::from(place))?;
-        let has_skips = place >= 4 && scan.band[0] == 0;
         let key = (
+            place >= 4,
             has_skips,
             stated.map_or(vec![place], |(counts, symbols)| [counts, symbols].concat()),
         );
@@ -51,7 +63,12 @@ impl Table {
                         None => Huffman::standard(place.into()),
                     }?;
                     let skips = has_skips.then(|| Skips::new(&codes, width(bytes)));
-                    Rc::new(Table { codes, skips })
+                    Rc::new(Table {
+                        codes,
+                        skips,
+                        #[cfg(target_arch = "x86_64")]
+                        entries: Default::default(),
+                    })
                 }
             };
             latest.truncate(KEPT - 1);
