@@ -19,6 +19,8 @@ use std::rc::Rc;
 
 /// Default limit on the number of values in the buffers (64 MiB).
 const VALUES_MAX: usize = 1 << 25;
+/// A limit with which the buffers stay in the processor's cache.
+const FEW_VALUES: usize = 1 << 19;
 
 /// Buffers for decoding, reusable for the next object.
 #[derive(Debug)]
@@ -143,6 +145,34 @@ impl Footer {
             }
         })?;
         Ok(values)
+    }
+
+    /// Like [`Footer::decode`], for the images at these places, which must rise. Images that the object lacks are left out.
+    pub fn decode_some(
+        &self,
+        prefix: &[u8],
+        keep: u16,
+        quant: impl Into<Quantisation>,
+        places: &[u32],
+    ) -> Result<Vec<Vec<i16>>, ColumnError> {
+        let mut images = Vec::with_capacity(places.len());
+        let mut place = 0;
+        // Buffers for all images would take longer to get from the operating system than to fill.
+        let buffers = &mut Decoding::with_values_max(FEW_VALUES);
+        self.each_image(
+            prefix,
+            keep,
+            quant.into(),
+            0..self.header.images,
+            buffers,
+            |runs| {
+                if places.get(images.len()) == Some(&place) {
+                    images.push(runs.concat());
+                }
+                place += 1;
+            },
+        )?;
+        Ok(images)
     }
 
     /// Decodes all images into input for a net: images × channels × height × width, with zeros where nothing is kept.

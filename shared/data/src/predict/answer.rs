@@ -263,7 +263,8 @@ impl Pipeline<'_> {
                     }
                     let _ = to_readers.send(read);
                 };
-                if let Err(error) = without_panic(|| feed::run(self, units, &mut read, &to_lanes)) {
+                if let Err(error) = without_panic(|| feed::run(self, units, lane_count, &mut read, &to_lanes))
+                {
                     let _ = to_saver.send(Err(error));
                 }
             });

@@ -1,4 +1,4 @@
-//! Takes the values of images from the columns of a conversion: only the frequencies that are asked for, one row group at a time.
+//! Takes the values of images from the columns of a conversion: only the frequencies that are asked for.
 
 use super::source::container_of;
 use crate::Base;
@@ -6,16 +6,19 @@ use crate::columns::{self, Gates};
 use crate::convert::Converted;
 use crate::dataset::{load_image_names, load_manifest};
 use crate::pass::listing::Item;
-use anyhow::ensure;
-use imgcalc_codec::Layout;
+use anyhow::{Context, ensure};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
+use std::panic::resume_unwind;
+use std::thread::{Builder, Scope, ScopedJoinHandle};
 
 /// A row group is read only for at least one in so many of its images. For fewer, their files take less time.
 const WANTED_MIN: usize = 16;
+/// Row groups are decoded ahead as long as their values would take at most so much memory, going by the latest.
+const AHEAD_BYTES: usize = 512 << 20;
 
 /// The row group that holds the images of a unit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,13 +82,66 @@ pub(super) fn groups<'a>(
     Ok(units)
 }
 
+/// The values of each image in storage order, and the bytes that were read.
+type Values = (Vec<Vec<i16>>, u64);
+
+/// Decodes the coming row groups, each on a thread of its own. One thread could not feed a large machine.
+pub(super) struct Ahead<'scope, 'env> {
+    scope: &'scope Scope<'scope, 'env>,
+    threads: usize,
+    coming: std::vec::IntoIter<&'env Group>,
+    started: VecDeque<ScopedJoinHandle<'scope, (Reader, anyhow::Result<Values>)>>,
+}
+
+impl<'scope, 'env> Ahead<'scope, 'env> {
+    pub(super) fn new(scope: &'scope Scope<'scope, 'env>, groups: Vec<&'env Group>, threads: usize) -> Self {
+        Ahead {
+            scope,
+            threads,
+            coming: groups.into_iter(),
+            started: VecDeque::new(),
+        }
+    }
+
+    /// Those of the next group.
+    pub(super) fn values(&mut self) -> anyhow::Result<Values> {
+        if self.started.is_empty() {
+            self.start(Reader::default())?;
+        }
+        let thread = self.started.pop_front().context("no row group is left")?;
+        let (mut reader, values) = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        let values = values?;
+        let bytes = values
+            .0
+            .iter()
+            .map(|image| size_of_val(&image[..]))
+            .sum::<usize>();
+        let wanted = (AHEAD_BYTES / bytes.max(1)).min(self.threads);
+        for _ in self.started.len()..wanted {
+            self.start(std::mem::take(&mut reader))?;
+        }
+        Ok(values)
+    }
+
+    fn start(&mut self, mut reader: Reader) -> std::io::Result<()> {
+        if let Some(group) = self.coming.next() {
+            let read = move || {
+                let values = reader.values(group);
+                (reader, values)
+            };
+            self.started
+                .push_back(Builder::new().spawn_scoped(self.scope, read)?);
+        }
+        Ok(())
+    }
+}
+
 /// Reads row groups, and keeps the latest base and manifest.
 #[derive(Default)]
-pub(super) struct Reader(Option<(Base, imgcalc_shared::dataset::Manifest)>);
+struct Reader(Option<(Base, imgcalc_shared::dataset::Manifest)>);
 
 impl Reader {
-    /// The values of each image in storage order, and the bytes that were read.
-    pub(super) fn values(&mut self, group: &Group) -> anyhow::Result<(Vec<Vec<i16>>, u64)> {
+    fn values(&mut self, group: &Group) -> anyhow::Result<Values> {
         let known = self
             .0
             .take()
@@ -100,7 +156,7 @@ impl Reader {
         };
         let before = base.bytes_read();
         let keep = group.wanted.keep();
-        let mut values = Vec::new();
+        let mut images = Vec::new();
         columns::read(
             base,
             manifest,
@@ -109,17 +165,10 @@ impl Reader {
             keep,
             &Gates::new(1),
             |footer, prefix| {
-                values = footer.decode(prefix, keep, group.wanted.quant())?;
+                images = footer.decode_some(prefix, keep, group.wanted.quant(), &group.places)?;
                 Ok(())
             },
         )?;
-        let each = Layout::new(group.wanted.family(), manifest.size, manifest.channels)?.values(keep);
-        let images: Vec<_> = group
-            .places
-            .iter()
-            .filter_map(|&place| values.chunks(each).nth(place as usize))
-            .map(Vec::from)
-            .collect();
         ensure!(
             images.len() == group.places.len(),
             "a row group in {} lacks some of its images",

@@ -5,9 +5,10 @@ use super::write::cell;
 use anyhow::Context;
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, FloatType, Int32Type};
-use parquet::file::properties::WriterProperties;
+use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::parser::parse_message_type;
+use parquet::schema::types::ColumnPath;
 use serde_json::Value;
 use std::io::Write;
 
@@ -42,11 +43,22 @@ impl ParquetWriter {
             "message answers {{ {} }}",
             columns.iter().map(declaration).collect::<String>()
         );
-        let properties = WriterProperties::builder()
-            .set_compression(Compression::SNAPPY)
-            .build();
-        let mut out =
-            SerializedFileWriter::new(file, parse_message_type(&schema)?.into(), properties.into())?;
+        let mut properties = WriterProperties::builder().set_compression(Compression::SNAPPY);
+        // The numbers of a vector neither repeat nor help to find a row.
+        for (name, _) in columns
+            .iter()
+            .filter(|(_, shape)| *shape == Shape::List(Type::Real))
+        {
+            let path = ColumnPath::new([*name, "list", "element"].map(String::from).into());
+            properties = properties
+                .set_column_dictionary_enabled(path.clone(), false)
+                .set_column_statistics_enabled(path, EnabledStatistics::None);
+        }
+        let mut out = SerializedFileWriter::new(
+            file,
+            parse_message_type(&schema)?.into(),
+            properties.build().into(),
+        )?;
         let mut rows = rows.peekable();
         while rows.peek().is_some() {
             let mut fields: Vec<ParquetWriter> = columns.iter().flat_map(fields).collect();

@@ -160,6 +160,10 @@ impl Place {
         self.kind == Kind::Coco
     }
 
+    pub(super) fn is_parquet(&self) -> bool {
+        matches!(self.kind, Kind::Parquet | Kind::Parts)
+    }
+
     /// The name of the table beside COCO results.
     pub fn beside_coco(&self) -> String {
         format!("{}.images.csv", &self.name[..self.name.len() - ".json".len()])

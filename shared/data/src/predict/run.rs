@@ -56,7 +56,7 @@ impl Run {
         let place = Place::of(&request.out)?;
         Ok(Run {
             job: job.clone(),
-            view: View::new(&request.package, place.is_coco()),
+            view: View::new(&request.package, place.is_coco()).binary(place.is_parquet()),
             threads: readers(base.folder().is_none())?,
             base,
             request,

@@ -21,6 +21,8 @@ pub struct View {
     /// Whether the cell [`FULL_MASKS`] is needed.
     has_full_masks: bool,
     choices: Digest,
+    /// Whether the table holds numbers as float32, and not as text.
+    is_binary: bool,
 }
 
 impl View {
@@ -29,7 +31,13 @@ impl View {
             package: package.clone(),
             has_full_masks,
             choices: choices_of(package),
+            is_binary: false,
         }
+    }
+
+    /// For a table that holds numbers as float32. Finding the shortest digits of a vector would take longer than decoding its image.
+    pub(super) fn binary(self, is_binary: bool) -> View {
+        View { is_binary, ..self }
     }
 
     /// Stands for all that decides the cells of a kept answer.
@@ -57,7 +65,7 @@ impl View {
     /// All cells but `file`, for an answer that [reaches](View::reaches) this view.
     pub fn cells(&self, answer: &KeptAnswer) -> anyhow::Result<Cells> {
         let (header, finding) = answer.decode()?;
-        let mut cells = cells_of(finding, &header.step, &self.package);
+        let mut cells = cells_of(finding, &header.step, &self.package, self.is_binary);
         if !self.has_full_masks {
             cells.shift_remove(FULL_MASKS);
         }
@@ -65,7 +73,7 @@ impl View {
     }
 }
 
-fn cells_of(finding: Finding, step: &str, package: &Package) -> Cells {
+fn cells_of(finding: Finding, step: &str, package: &Package, is_binary: bool) -> Cells {
     let threshold = threshold_of(package);
     let counts = |score: f32| threshold.is_none_or(|threshold| f64::from(score) >= threshold);
     let mut cells = match finding {
@@ -104,10 +112,19 @@ fn cells_of(finding: Finding, step: &str, package: &Package) -> Cells {
             }
             cells
         }
-        Finding::Vector { values } if package.answer() == Answer::Neighbour => {
-            record([("embedding", reals(&values))])
+        Finding::Vector { values } => {
+            let column = if package.answer() == Answer::Neighbour {
+                "embedding"
+            } else {
+                "values"
+            };
+            let numbers = if is_binary {
+                values.into_iter().map(f64::from).collect()
+            } else {
+                reals(&values)
+            };
+            record([(column, numbers)])
         }
-        Finding::Vector { values } => record([("values", reals(&values))]),
         Finding::Regions { runs, size, extent } => {
             let pixels = u64::from(size.width) * u64::from(size.height);
             let region = |(class, runs): (u16, Vec<usize>)| {

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, HashSet};
 /// The number of errors, and of dropped rows, that [`Counts`] names.
 pub(super) const NAMED_MAX: usize = 20;
 /// Raise this when the same rows give other bytes, so that unchanged tables are written again.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// Gives the rows of a part from their start, each time that it is called. They have the cell `file`.
 pub(super) type RowSource<'a> = &'a dyn Fn() -> Box<dyn Iterator<Item = anyhow::Result<Cells>> + 'a>;

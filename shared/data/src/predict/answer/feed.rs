@@ -43,6 +43,24 @@ struct Feeder<'a> {
 pub(super) fn run(
     pipeline: &Pipeline<'_>,
     units: &[(usize, UnitProgress)],
+    lanes: usize,
+    read: &mut dyn FnMut(Read, bool),
+    to_lanes: &Sender<Batch>,
+) -> anyhow::Result<()> {
+    let open = Vec::from_iter(units.iter().filter(|(_, progress)| !progress.is_done));
+    let groups = open
+        .iter()
+        .filter_map(|(number, _)| pipeline.drawn.plan.units[*number].group.as_ref());
+    std::thread::scope(|scope| {
+        let columns = columns::Ahead::new(scope, groups.collect(), lanes);
+        feed(pipeline, &open, columns, read, to_lanes)
+    })
+}
+
+fn feed(
+    pipeline: &Pipeline<'_>,
+    units: &[&(usize, UnitProgress)],
+    mut columns: columns::Ahead<'_, '_>,
     read: &mut dyn FnMut(Read, bool),
     to_lanes: &Sender<Batch>,
 ) -> anyhow::Result<()> {
@@ -63,10 +81,9 @@ pub(super) fn run(
         },
         caution: pipeline.caution,
     };
-    let mut columns = columns::Reader::default();
     // Neighbouring units share their list.
     let mut list = (None, Vec::new());
-    for (number, progress) in units.iter().filter(|(_, progress)| !progress.is_done) {
+    for (number, progress) in units {
         let unit = &pipeline.drawn.plan.units[*number];
         if list.0.is_none() || list.0 != unit.list.key() {
             list = (unit.list.key(), unit.list.read(&pipeline.run.base)?);
@@ -78,7 +95,7 @@ pub(super) fn run(
         let (values, column_bytes) = unit
             .group
             .as_ref()
-            .map(|group| columns.values(group))
+            .map(|_| columns.values())
             .transpose()?
             .unwrap_or_default();
         let mut values = values.into_iter();

@@ -18,7 +18,7 @@ impl KeptAnswer {
         };
         let recovered = finding_in(cells, package_then).and_then(|finding| {
             let answer = keep(&finding);
-            (cells_of(finding, step, package_then) == *cells).then_some(answer)
+            (cells_of(finding, step, package_then, false) == *cells).then_some(answer)
         });
         recovered.unwrap_or_else(|| keep(&Finding::Cells(cells.clone())))
     }
