@@ -16,6 +16,7 @@
 
 mod detector;
 mod ensemble;
+mod frozen;
 mod graph;
 mod hex;
 mod net;
@@ -26,6 +27,7 @@ mod seal;
 mod students;
 
 pub use detector::DetectorHeads;
+pub use frozen::{FEATURES, feature_net};
 pub use hex::Hex;
 pub use net::one_convolution;
 pub use seal::BadPackage;

@@ -27,12 +27,14 @@
 //! - [`Image`] decodes an input only as far as a step needs, and [`planes`] lays it out for a net.
 //! - [`net`] runs one step, and [`model`] a user's own ONNX file, both in the [`runtime`] and in [`batches`].
 //! - [`cascade`] decides which step answers. It is a pure state machine.
+//! - [`head`] learns a model's answers from the features of a frozen net.
 //! - [`loss`] says what an image loses if its answer changes, both for a proof and for the [`audit`].
 
 pub mod audit;
 pub mod batches;
 pub mod cascade;
 mod error;
+pub mod head;
 mod image;
 pub mod loss;
 pub mod model;

@@ -93,7 +93,7 @@ pub(super) fn classified(classes: i64) -> Vec<u8> {
 #[derive(Clone)]
 pub(super) struct Output {
     pub(super) name: String,
-    channels: i64,
+    pub(super) channels: i64,
 }
 
 pub(super) struct Writer<'a> {
