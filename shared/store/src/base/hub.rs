@@ -1,9 +1,15 @@
 //! Downloads model files from the Hugging Face Hub and from PyTorch's server, or from the mirrors set in `HF_ENDPOINT`
 //! and `IMGCALC_PYTORCH_ENDPOINT`.
 
+mod cache;
+#[cfg(test)]
+mod tests;
+
 use anyhow::{Context, bail, ensure};
 use backon::{ExponentialBuilder, Retryable};
+use cache::{Entry, Version};
 use http::StatusCode;
+use imgcalc_program::note;
 use imgcalc_shared::dataset::is_name;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,6 +17,8 @@ use std::time::Duration;
 const HUB: &str = "https://huggingface.co";
 const PYTORCH: &str = "https://download.pytorch.org";
 const CONNECT_SECONDS_MAX: u64 = 15;
+const RETRIES: usize = 3;
+const REDIRECTS_MAX: usize = 10;
 const SILENT_SECONDS_MAX: u64 = 60;
 /// The Hub counts requests in windows of five minutes.
 const WAIT_SECONDS_MAX: u64 = 301;
@@ -31,37 +39,77 @@ fn with_revision(model: &str) -> (&str, &str) {
     model.split_once('@').unwrap_or((model, "main"))
 }
 
-/// A file of a model, or `None` if there is no such file. Must not be called in async code.
+/// A file of a model, or `None` if there is no such file. It is kept in the Hub's cache, and a file that is there needs no
+/// request. Must not be called in async code.
 pub fn download(model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
-    let (model, revision) = with_revision(model);
-    let snapshot = snapshot(model, revision);
-    if let Some(path) = snapshot
-        .as_ref()
-        .map(|folder| folder.join(file))
-        .filter(|_| !file.starts_with('/') && !file.contains(".."))
-        && let Ok(found) = path.metadata()
-    {
-        ensure!(
-            found.len() <= bytes_max,
-            "{file} is longer than the {bytes_max} bytes allowed for such a file"
+    let hub = Hub {
+        endpoint: endpoint("HF_ENDPOINT", HUB),
+        cache: own_path("HF_HUB_CACHE", "hub"),
+        token: token().unwrap_or_default().trim().into(),
+        is_offline: is_on("HF_HUB_OFFLINE"),
+    };
+    hub.download(model, file, bytes_max)
+}
+
+struct Hub {
+    endpoint: String,
+    cache: Option<PathBuf>,
+    /// Empty if the user has not set one.
+    token: String,
+    is_offline: bool,
+}
+
+struct Download {
+    /// `None` if there is no such file.
+    bytes: Option<Vec<u8>>,
+    /// `None` if the server does not name a commit.
+    version: Option<Version>,
+}
+
+impl Hub {
+    fn download(&self, model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
+        let (model, revision) = with_revision(model);
+        let cache = self.cache.as_deref();
+        let entry = cache.and_then(|cache| Entry::new(cache, model, revision, file));
+        if let Some(path) = entry.as_ref().map(Entry::path)
+            && let Ok(found) = path.metadata()
+        {
+            ensure!(
+                found.len() <= bytes_max,
+                "{file} is longer than the {bytes_max} bytes allowed for such a file"
+            );
+            return Ok(Some(
+                std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?,
+            ));
+        }
+        let was_absent = entry.as_ref().is_some_and(Entry::is_absent);
+        if self.is_offline {
+            ensure!(
+                was_absent || entry.as_ref().is_some_and(Entry::has_snapshot),
+                "HF_HUB_OFFLINE is set, and {model} is not in the Hub's cache; run `hf download {model}` where the Hub can be reached"
+            );
+            return Ok(None);
+        }
+        let url = format!(
+            "{}/{model}/resolve/{}/{file}",
+            self.endpoint,
+            revision.replace('/', "%2F")
         );
-        return Ok(Some(
-            std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?,
-        ));
+        // A later commit may have added the file, so the Hub is asked again; but nobody has to wait for it.
+        let retries = if was_absent { 0 } else { RETRIES };
+        let download = match get(&url, Some(&self.token), bytes_max, retries) {
+            Err(error) if was_absent && is_transient(&error) => return Ok(None),
+            download => download?,
+        };
+        if let Some((entry, version)) = entry.zip(download.version)
+            && let Err(why) = entry.store(&version, download.bytes.as_deref())
+        {
+            note!(
+                "warning: {file} of {model} cannot be kept in the Hub's cache ({why}); set HF_HUB_CACHE to another folder"
+            );
+        }
+        Ok(download.bytes)
     }
-    if is_on("HF_HUB_OFFLINE") {
-        ensure!(
-            snapshot.is_some(),
-            "HF_HUB_OFFLINE is set, and {model} is not in the Hub's cache; run `hf download {model}` where the Hub can be reached"
-        );
-        return Ok(None);
-    }
-    let url = format!(
-        "{}/{model}/resolve/{}/{file}",
-        endpoint("HF_ENDPOINT", HUB),
-        revision.replace('/', "%2F")
-    );
-    get(&url, Some(token().unwrap_or_default().trim()), bytes_max)
 }
 
 fn set(variable: &str) -> Option<String> {
@@ -83,13 +131,6 @@ fn own_path(variable: &str, name: &str) -> Option<PathBuf> {
                 .join(name),
         )
     })
-}
-
-/// The folder in which that library has cached files of a model.
-fn snapshot(model: &str, revision: &str) -> Option<PathBuf> {
-    let folder = own_path("HF_HUB_CACHE", "hub")?.join(format!("models--{}", model.replace('/', "--")));
-    let commit = std::fs::read_to_string(folder.join("refs").join(revision)).unwrap_or(revision.into());
-    Some(folder.join("snapshots").join(commit.trim())).filter(|folder| folder.is_dir())
 }
 
 /// `HF_TOKEN`, or else the token that `hf auth login` has stored.
@@ -115,7 +156,7 @@ fn pause(headers: &http::HeaderMap) -> Option<Duration> {
 /// Like [`download`], for a file of torchvision's weights.
 pub fn download_from_pytorch(file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
     let url = format!("{}/models/{file}", endpoint("IMGCALC_PYTORCH_ENDPOINT", PYTORCH));
-    get(&url, None, bytes_max)
+    Ok(get(&url, None, bytes_max, RETRIES)?.bytes)
 }
 
 fn endpoint(variable: &str, default: &str) -> String {
@@ -126,7 +167,7 @@ fn endpoint(variable: &str, default: &str) -> String {
 }
 
 /// `token` is `None` for a server without accounts, and empty if the user has not set one.
-fn get(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
+fn get(url: &str, token: Option<&str>, bytes_max: u64, retries: usize) -> anyhow::Result<Download> {
     // An error only means that the process already has a provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -134,13 +175,13 @@ fn get(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<
         .build()?;
     let fetch = || fetch(url, token, bytes_max);
     let fetched = fetch
-        .retry(ExponentialBuilder::default())
+        .retry(ExponentialBuilder::default().with_max_times(retries))
         .when(is_transient)
         .adjust(|error, usual| {
             let Some((limited, _)) = error.downcast_ref::<RateLimited>().zip(usual) else {
                 return usual;
             };
-            imgcalc_program::note!("{limited}");
+            note!("{limited}");
             Some(limited.0)
         });
     runtime
@@ -148,18 +189,35 @@ fn get(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<
         .with_context(|| format!("cannot download {url}"))
 }
 
-async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
+/// Follows redirects itself, because the Hub states a large file's version only in the one that leads to its storage.
+async fn request(url: &str, token: Option<&str>) -> anyhow::Result<(reqwest::Response, Option<Version>)> {
     let client = reqwest::Client::builder()
         .connect_timeout(Duration::from_secs(CONNECT_SECONDS_MAX))
         .read_timeout(Duration::from_secs(SILENT_SECONDS_MAX))
+        .redirect(reqwest::redirect::Policy::none())
         .build()?;
-    let mut request = client.get(url);
-    if let Some(token) = token.filter(|token| !token.is_empty()) {
-        request = request.bearer_auth(token);
+    let mut url = url::Url::parse(url)?;
+    let origin = url.origin();
+    let mut version = None;
+    for _ in 0..=REDIRECTS_MAX {
+        let mut request = client.get(url.clone());
+        if let Some(token) = token.filter(|token| !token.is_empty() && url.origin() == origin) {
+            request = request.bearer_auth(token);
+        }
+        let response = request.send().await?;
+        version = Version::of(response.headers()).or(version);
+        match response.headers().get(http::header::LOCATION) {
+            Some(location) if response.status().is_redirection() => url = url.join(location.to_str()?)?,
+            _ => return Ok((response, version)),
+        }
     }
-    let mut response = request.send().await?;
+    bail!("it is redirected more than {REDIRECTS_MAX} times")
+}
+
+async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Download> {
+    let (mut response, version) = request(url, token).await?;
     match response.status() {
-        StatusCode::NOT_FOUND => return Ok(None),
+        StatusCode::NOT_FOUND => return Ok(Download { bytes: None, version }),
         status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) if token.is_some() => {
             bail!(
                 "{status}: check the name; if the model needs an account, run `hf auth login` or set HF_TOKEN"
@@ -178,7 +236,10 @@ async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result
         );
         bytes.extend_from_slice(&chunk);
     }
-    Ok(Some(bytes))
+    Ok(Download {
+        bytes: Some(bytes),
+        version,
+    })
 }
 
 /// Whether a retry can help: the connection failed, or the server reported an internal error or too many requests.
@@ -192,39 +253,4 @@ fn is_transient(error: &anyhow::Error) -> bool {
             |status: StatusCode| status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
         !error.is_builder() && error.status().is_none_or(is_temporary)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pause_comes_from_the_hubs_own_header_first() {
-        for (headers, seconds) in [
-            (
-                &[("ratelimit", r#""resolvers";r=0;t=55"#), ("retry-after", "9")][..],
-                Some(56),
-            ),
-            (&[("retry-after", "9")], Some(10)),
-            (&[("retry-after", "99999")], Some(WAIT_SECONDS_MAX)),
-            (&[("retry-after", "soon")], None),
-        ] {
-            let map = headers
-                .iter()
-                .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            assert_eq!(pause(&map.collect()), seconds.map(Duration::from_secs));
-        }
-    }
-
-    #[test]
-    fn names_of_models_have_an_owner() {
-        for name in ["timm/resnet18.a1_in1k", "microsoft/resnet-50", "a/b@refs/pr/1"] {
-            assert!(is_model(name), "{name}");
-        }
-        for path in [
-            "resnet18", "/a/b", "./b", "../b", "a/b/c", "a/", "a/b c", "~/b", "a/b@", "a/b@../c",
-        ] {
-            assert!(!is_model(path), "{path}");
-        }
-    }
 }
