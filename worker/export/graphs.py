@@ -17,6 +17,8 @@ from onnx import helper, numpy_helper
 # The same as in shared/src/package/onnx.rs.
 OPSET = 17
 IR_VERSION = 8
+# The same as in shared/src/model.rs: the most that protobuf can hold.
+MODEL_BYTES_MAX = (2 << 30) - 1
 #: The inputs of one run, by name.
 Run = dict[str, NDArray[Any]]
 
@@ -55,6 +57,29 @@ def nested(graph: onnx.GraphProto) -> Iterator[onnx.GraphProto]:
         for attribute in node.attribute:
             if attribute.HasField("g"):
                 yield from nested(attribute.g)
+
+
+def check_size(weight_bytes: int) -> None:
+    if weight_bytes > MODEL_BYTES_MAX:
+        raise ValueError(
+            f"a model may have at most 2 GiB, and its weights take at least {weight_bytes / 2**30:.2f} GiB; "
+            "use a smaller one, or an ONNX file with float16 or int8 weights"
+        )
+
+
+def joined(file: str) -> bytes:
+    """A model together with the weights that it keeps in other files. Their size is checked before they are read."""
+    model = onnx.load(file, load_external_data=False)
+    arrays = [array for graph in nested(model.graph) for array in graph.initializer]
+    arrays += [attribute.t for graph in nested(model.graph) for node in graph.node for attribute in node.attribute]
+
+    def size(array: onnx.TensorProto) -> int:
+        # The length is optional.
+        stated = {entry.key: entry.value for entry in array.external_data}.get("length")
+        return int(stated or math.prod(array.dims) * helper.tensor_dtype_to_np_dtype(array.data_type).itemsize)
+
+    check_size(Path(file).stat().st_size + sum(size(array) for array in arrays if array.external_data))
+    return bytes(onnx.load(file).SerializeToString())
 
 
 def opset(model: onnx.ModelProto) -> int:

@@ -66,7 +66,7 @@ def located(model: str) -> tuple[str, str | None]:
 
 def settings(model: str, file: str) -> dict[str, Any]:
     """A JSON file of the model; empty if it has no such file."""
-    from huggingface_hub import errors, hf_hub_download
+    from huggingface_hub import constants, errors, hf_hub_download, try_to_load_from_cache
 
     path = Path(model, file)
     if not Path(model).is_dir():
@@ -76,6 +76,14 @@ def settings(model: str, file: str) -> dict[str, Any]:
         except errors.RemoteEntryNotFoundError:
             return {}
         except OSError as error:
+            # Besides a path and None, the cache has a third answer: the Hub has said that there is no such file.
+            if not isinstance(try_to_load_from_cache(name, file, revision=revision), str | None):
+                return {}
+            if constants.HF_HUB_OFFLINE:
+                raise Refused(
+                    f"there is no such file or folder, HF_HUB_OFFLINE is set, and the Hub's cache lacks its {file}; "
+                    "run this command once where the Hub can be reached"
+                ) from error
             raise Refused(
                 f"there is no such file or folder, and {file} cannot be downloaded from the Hub "
                 f"({str(error).strip().splitlines()[0]}); check the name, and if the model needs an account, set HF_TOKEN"

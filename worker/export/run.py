@@ -48,9 +48,9 @@ def describe(folder: str) -> bytes:
 
 
 def inline(file: str) -> bytes:
-    import onnx
+    from graphs import joined
 
-    return bytes(onnx.load(file).SerializeToString())
+    return joined(file)
 
 
 def export(*shape: str) -> bytes:

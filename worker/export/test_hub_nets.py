@@ -10,7 +10,9 @@ import tempfile
 import unittest
 import warnings
 from pathlib import Path
+from unittest import mock
 
+import graphs
 import hub_nets
 import numpy as np
 import onnxruntime
@@ -148,6 +150,49 @@ class Conversion(unittest.TestCase):
         stated = json.loads(session.get_modelmeta().custom_metadata_map[unchanged.KEY])
         self.assertEqual((stated["kind"], stated["resize"]), ("numbers", "near-384x384-8"))
         self.assertEqual(session.run(None, {"pixel_values": np.ones((3, 3, 24, 40), "f4")})[0].shape, (3, 24, 40))
+
+    def test_a_detector_takes_batches_and_gives_each_image_its_own_answer(self):
+        backbone = transformers.ResNetConfig(embedding_size=8, hidden_sizes=[16], depths=[1], out_indices=[1])
+        layers = {f"{part}_{name}": size for part in ["encoder", "decoder"] for name, size in [("layers", 1), ("ffn_dim", 16)]}
+        config = transformers.DetrConfig(backbone_config=backbone, d_model=16, num_queries=3, init_std=0.3, **layers)
+        torch.manual_seed(0)
+        module = transformers.DetrForObjectDetection(config).eval()
+        module.save_pretrained(self.folder)
+        processor = transformers.DetrImageProcessor(size={"max_height": 48, "max_width": 40}, pad_size={"height": 48, "width": 40})
+        processor.save_pretrained(self.folder)
+        inputs = {"pixel_values": torch.randn(3, 3, 48, 40), "pixel_mask": torch.ones(3, 48, 40, dtype=torch.int64)}
+        inputs["pixel_mask"][1, 20:] = 0
+        session = onnxruntime.InferenceSession(unchanged.converted(self.folder))
+        logits, _ = session.run(None, {name: values.numpy() for name, values in inputs.items()})
+        np.testing.assert_allclose(logits, module(**inputs).logits.detach(), atol=1e-3)
+
+    def test_a_detector_whose_trace_fixes_the_batch_takes_one_image(self):
+        def objects(pictures):
+            return (pictures.reshape(int(pictures.shape[0]), 3, 16),) * 2
+
+        module = unchanged.Wrapped(torch.nn.Identity(), objects, "logits", "pred_boxes")
+        file = unchanged.exported(module, {"size": {"height": 4, "width": 4}}, {})
+        self.assertEqual(onnxruntime.InferenceSession(file).get_inputs()[0].shape, [1, 3, 4, 4])
+
+    def test_only_the_weights_in_use_count_against_the_limit_of_a_file(self):
+        layers = torch.nn.ModuleList([torch.nn.Conv2d(3, 100, 1, bias=False), torch.nn.Linear(100, 100)])
+        module = unchanged.Wrapped(layers, lambda pictures: (layers[0](pictures),), "logits")
+        with mock.patch.object(graphs, "MODEL_BYTES_MAX", 1200):
+            unchanged.exported(module, {}, {"image_size": 4})
+        with mock.patch.object(graphs, "MODEL_BYTES_MAX", 1199), mock.patch.object(torch.onnx, "export", None):
+            self.assertRaisesRegex(ValueError, "at most 2 GiB", unchanged.exported, module, {}, {"image_size": 4})
+
+    def test_offline_a_file_that_the_cache_knows_as_absent_is_absent(self):
+        commit = "c0ffee00" * 5
+        files = {"refs/main": commit, f"snapshots/{commit}/config.json": '{"a": 1}', f".no_exist/{commit}/processor_config.json": ""}
+        for name, text in files.items():
+            path = Path(self.folder, "models--test--tiny", name)
+            path.parent.mkdir(parents=True)
+            path.write_text(text)
+        with mock.patch.multiple("huggingface_hub.constants", HF_HUB_CACHE=self.folder, HF_HUB_OFFLINE=True):
+            self.assertEqual(hub_nets.settings("test/tiny", "config.json"), {"a": 1})
+            self.assertEqual(hub_nets.settings("test/tiny", "processor_config.json"), {})
+            self.assertRaisesRegex(Refused, "HF_HUB_OFFLINE is set.* lacks its other.json", hub_nets.settings, "test/tiny", "other.json")
 
     def test_processors_state_their_frames_and_padding(self):
         padded = {"height": 48, "width": 40}

@@ -3,6 +3,7 @@
 Nothing about the model is changed, and no code from its repository is run.
 """
 
+import contextlib
 import functools
 import inspect
 import io
@@ -20,6 +21,7 @@ import onnxruntime
 import preprocessing
 import prompts
 import torch
+from graphs import check_size
 from net_sources import Refused
 from to_onnx import OPSET
 
@@ -45,6 +47,7 @@ PROBLEMS: dict[str | None, dict[str, Any]] = {
 OTHER_TASK = re.compile(r"For(?!ObjectDetection|PreTraining|MaskedImageModeling)[A-Z]|EncoderDecoderModel|LMHeadModel|^Sam\w?Model")
 
 Forward = Callable[..., tuple[torch.Tensor, ...]]
+Inputs = dict[str, torch.Tensor]
 
 
 class Wrapped(torch.nn.Module):  # type: ignore[misc]
@@ -210,6 +213,18 @@ def averaged(values: torch.Tensor, cells: int) -> torch.Tensor:
     return weights(values.shape[2]) @ values @ weights(values.shape[3]).t()
 
 
+def outputs_within_limit(module: Wrapped, inputs: Sequence[torch.Tensor]) -> tuple[torch.Tensor, ...]:
+    """Runs the model, and stops once the weights that it has used exceed a file's limit. CLIP's weights for texts are never used."""
+    used: dict[int, int] = {}
+
+    def count(part: torch.nn.Module, _: object) -> None:
+        used.update({id(weights): weights.nbytes for weights in part.parameters(recurse=False)})
+        check_size(sum(used.values()))
+
+    with torch.no_grad(), torch.nn.modules.module.register_module_forward_pre_hook(count):
+        return tuple(module(*inputs))
+
+
 def exported(module: Wrapped, stated: dict[str, Any], config: dict[str, Any]) -> bytes:
     """Traces the model on one input, and compares the file with it on another."""
     channels = config.get("pretrained_cfg", {}).get("input_size", [config.get("num_channels", 3)])[0]
@@ -223,20 +238,31 @@ def exported(module: Wrapped, stated: dict[str, Any], config: dict[str, Any]) ->
     if has_any_size:
         multiple = int(frame.rpartition("-")[2]) if frame.startswith(("near", "multiple", "patches")) else 1
         sides = [[side + -side % multiple for side in pair] for pair in ([256, 320], [341, 227])]
-    axes = ({} if detects else {0: "images"}) | ({2: "height", 3: "width"} if has_any_size else {})
+    free_sides = {2: "height", 3: "width"} if has_any_size else {}
     torch.manual_seed(0)
-    first = {"pixel_values": torch.randn(1 if detects else 2, channels, *sides[0])}
+    first = {"pixel_values": torch.randn(2, channels, *sides[0])}
     second = {"pixel_values": torch.randn(1, channels, *sides[1])}
     if padded and detects:
-        first["pixel_mask"], second["pixel_mask"] = torch.ones(2, 1, *sides[0], dtype=torch.int64)
+        first["pixel_mask"], second["pixel_mask"] = torch.ones(3, *sides[0], dtype=torch.int64).split(2)
         first["pixel_mask"][:, padded["height"] * 3 // 4 :] = 0
         second["pixel_mask"][:, :, padded["width"] // 2 :] = 0
+    expected = outputs_within_limit(module, list(second.values()))
+    for_batches = {name: {0: "images"} for name in first} | {"pixel_values": {0: "images"} | free_sides}
+    if not detects:
+        return traced(module, first, for_batches, second, expected)
+    # The code of some detectors fixes the number of images in a trace. That fails in any of the libraries, each with its own errors.
+    with contextlib.suppress(Exception):
+        return traced(module, first, for_batches, second, expected)
+    return traced(module, {name: values[:1] for name, values in first.items()}, {"pixel_values": free_sides}, second, expected)
+
+
+def traced(module: Wrapped, first: Inputs, axes: dict[str, dict[int, str]], second: Inputs, expected: Sequence[torch.Tensor]) -> bytes:
+    """Traces it on `first`. The file must give the expected outputs for `second`."""
     file = io.BytesIO()
     with torch.no_grad():
-        expected = module(*second.values())
-        names = {"input_names": list(first), "output_names": module.outputs, "dynamic_axes": {"pixel_values": axes}}
+        names = {"input_names": list(first), "output_names": module.outputs, "dynamic_axes": axes}
         torch.onnx.export(module, tuple(first.values()), file, dynamo=False, opset_version=OPSET, **names)
-    onnxruntime.set_default_logger_severity(3)
+    onnxruntime.set_default_logger_severity(4)
     session = onnxruntime.InferenceSession(file.getvalue())
     # The file has no mask if the model ignores it.
     found = session.run(None, {one.name: second[one.name].numpy() for one in session.get_inputs()})

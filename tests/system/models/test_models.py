@@ -243,7 +243,13 @@ def test_what_cannot_be_used_is_refused_with_its_cause():
     torch.onnx.export(torch.nn.Linear(3, 5), (torch.zeros(1, 3),), "table.onnx", dynamo=False)
     onnx.save(onnx.load("plain.onnx"), "split.onnx", save_as_external_data=True, location="split.data")
     assert ask("nets add split.onnx")["model"]["kind"] == "classifier"
+    # Its weights are missing, so the limit is named before they are read.
+    huge = onnx.load("split.onnx", load_external_data=False)
+    apart = [{"key": "location", "value": "huge.data"}]
+    huge.graph.initializer.add(name="huge", data_type=onnx.TensorProto.FLOAT, dims=[3, 1 << 28], data_location="EXTERNAL", external_data=apart)
+    Path("huge.onnx").write_bytes(huge.SerializeToString())
     for options, cause in [
+        ("--model huge.onnx", "at most 2 GiB, and its weights take at least 3.00 GiB"),
         ("--model masks.onnx", "[1, 5, 8, 8]; say what they mean with --kind"),
         ("--model photos", "has no files"),
         ("--model table.onnx", "its inputs are"),
