@@ -1,6 +1,7 @@
-//! Divides the GPUs of a process among its children.
+//! Tries the GPUs of a process, and divides them among its children.
 
 use anyhow::ensure;
+use imgcalc_infer::{Device, Runtime};
 use std::ops::Range;
 
 /// Environment variable that lists the GPUs that a process can use, in order.
@@ -9,6 +10,26 @@ pub const VISIBLE: &str = "CUDA_VISIBLE_DEVICES";
 /// The value of [`VISIBLE`] that selects some of this process's GPUs by their positions.
 pub fn select(positions: Range<u16>) -> String {
     select_among(std::env::var(VISIBLE).ok().as_deref(), positions)
+}
+
+/// Runs a tiny net on each of this process's GPUs, all at once. Returns each one's value of [`VISIBLE`], and why models cannot use it.
+pub fn try_for_models(count: u8) -> Vec<(String, Option<String>)> {
+    let trial = |position: u8| {
+        let tried = Runtime::load(None, Device::Cuda(position), 1).and_then(|runtime| runtime.check());
+        let position = u16::from(position);
+        (
+            select(position..position + 1),
+            tried.err().map(|why| why.to_string()),
+        )
+    };
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter((0..count).map(|position| scope.spawn(move || trial(position))));
+        Vec::from_iter(
+            threads
+                .into_iter()
+                .map(|thread| thread.join().expect("a trial has panicked")),
+        )
+    })
 }
 
 /// How the workers of one process use GPUs.

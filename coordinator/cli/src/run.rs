@@ -3,6 +3,7 @@
 pub(crate) mod amendment;
 pub(crate) mod build;
 pub(crate) mod credentials;
+pub(crate) mod gpus;
 pub(crate) mod import;
 pub(crate) mod job;
 pub(crate) mod local;

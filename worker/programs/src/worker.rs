@@ -7,9 +7,9 @@ use clap::{Args, Parser, Subcommand};
 use imgcalc_data::local_files::ignore_closed_pipe;
 use imgcalc_program::logging;
 use imgcalc_version::VERSION;
-use imgcalc_worker::gpus::Division;
+use imgcalc_worker::gpus::{self, Division};
 use imgcalc_worker::hardware::{self, Device, cores};
-use imgcalc_worker::job::{Job, print};
+use imgcalc_worker::job::{Job, answer, print};
 use imgcalc_worker::runner::arguments::{
     CacheArgs, CadenceArgs, DevicesArgs, MeasureArgs, RunnerArgs, seconds,
 };
@@ -120,6 +120,9 @@ enum Verb {
     /// Run the tasks that arrive on stdin; started by `imgcalc predict`.
     #[command(hide = true)]
     RunTasks,
+    /// Run a tiny model on each GPU; started by `imgcalc doctor` and `imgcalc find`.
+    #[command(hide = true)]
+    TryGpus,
     #[command(flatten)]
     Job(Job),
     /// Print the hardware class of this machine; a profile is valid for one hardware class only.
@@ -173,6 +176,10 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Some(Verb::RunTasks) => runner::local::run::<stages::Context>(cli.device, |device| {
             Ok(hardware::choose(device)?.map_or(0, |cuda| cuda.driver.gpus.len()))
         }),
+        Some(Verb::TryGpus) => {
+            let count = hardware::choose(cli.device)?.map_or(0, |cuda| cuda.driver.gpus.len());
+            answer(&gpus::try_for_models(count.try_into()?))
+        }
         Some(Verb::Job(job)) => job.run(),
         Some(Verb::Hardware {
             threads,

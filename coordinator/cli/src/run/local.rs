@@ -1,5 +1,6 @@
 //! A coordinator inside this process, on a data directory that no other process uses.
 
+use crate::run::gpus;
 use crate::show::output::Exit;
 use crate::show::watch::Watch;
 use anyhow::bail;
@@ -14,6 +15,7 @@ use imgcalc_planning::build::BuildId;
 use imgcalc_program::note;
 use imgcalc_shared::envelope;
 use imgcalc_shared::task::{Failure, FailureClass, Versions};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -55,9 +57,12 @@ impl LocalCoordinator {
         workers: u16,
         threads: u16,
     ) -> anyhow::Result<Box<BuildView>> {
-        refuse_newer_tasks(&self.peer.view(id.clone()).await?)?;
+        let view = self.peer.view(id.clone()).await?;
+        refuse_newer_tasks(&view)?;
+        // On such a GPU, a worker would run and time the model on the CPU.
+        let env = view.build.model.as_ref().and_then(|_| gpus::leave_out_bad());
         self.peer.set_builds_aside(Some(id.clone())).await?;
-        let mut pool = self.pool(workers, threads)?;
+        let mut pool = self.pool(workers, threads, env.into_iter().collect())?;
         let end = watch(&self.peer, id, &mut pool).await;
         stop(pool);
         // The coordinator handles requests in order, so after this call the workers' final reports are in the ledger.
@@ -77,7 +82,7 @@ impl LocalCoordinator {
         threads: u16,
         end: impl Future<Output = ()>,
     ) -> anyhow::Result<()> {
-        let mut pool = self.pool(workers, threads)?;
+        let mut pool = self.pool(workers, threads, BTreeMap::new())?;
         let mut look = tokio::time::interval(POLL);
         let mut end = std::pin::pin!(end);
         let ended = loop {
@@ -95,11 +100,12 @@ impl LocalCoordinator {
         ended
     }
 
-    fn pool(&self, workers: u16, threads: u16) -> anyhow::Result<Pool> {
+    fn pool(&self, workers: u16, threads: u16, env: BTreeMap<String, String>) -> anyhow::Result<Pool> {
         let worker = |number| Worker {
             name: format!("local-{number}"),
             coordinators: self.address.to_string(),
             threads,
+            env: env.clone(),
             ..Worker::default()
         };
         let logs = self.data_dir.logs();

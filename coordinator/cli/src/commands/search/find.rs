@@ -126,7 +126,7 @@ pub(crate) struct Args {
     /// --pools, or else `base` in the data directory].
     #[arg(long)]
     base: Option<String>,
-    /// Number of local workers [default: one with a GPU; otherwise two; with --model, up to four].
+    /// Number of local workers [default: one with a GPU; otherwise two; with --model, up to four, or one for each GPU].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: Option<u16>,
     /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.

@@ -2,6 +2,7 @@
 
 mod answers;
 
+use crate::run::gpus::{Trial, trial_command};
 use crate::show::output::Exit;
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
@@ -82,7 +83,7 @@ pub(crate) async fn run(arguments: Args, target: anyhow::Result<Target>) -> anyh
     if let Ok(driver) = std::fs::read_to_string("/proc/driver/nvidia/version") {
         report.add("driver", Ok(driver.lines().next().unwrap_or_default().into()));
     }
-    let has_gpu = devices(&mut report, &arguments.device).await;
+    let gpu = devices(&mut report, &arguments.device).await;
     match arguments.base {
         Some(url) => report.add(
             "base",
@@ -99,20 +100,20 @@ pub(crate) async fn run(arguments: Args, target: anyhow::Result<Target>) -> anyh
         }
         target => report.add("coordinators", limited(LIMIT, coordinators(target)).await),
     }
-    let devices = host(&mut report, has_gpu).await;
+    let devices = host(&mut report, gpu).await;
     answers::check(&mut report, &devices).await;
     note!("To report a bug, attach these lines. They name machines and buckets, but no secrets.");
     ensure!(!report.has_failed, Exit(1));
     Ok(())
 }
 
-/// Adds the findings of the worker program, and returns whether it uses a GPU.
-async fn devices(report: &mut Report, device: &str) -> bool {
+/// Adds the findings of the worker program, and returns the position of the GPU on which to try the host.
+async fn devices(report: &mut Report, device: &str) -> Option<usize> {
     let program = match imgcalc_cluster::find_program() {
         Ok(program) => program,
         Err(error) => {
             report.skip("worker", &error.to_string());
-            return false;
+            return None;
         }
     };
     let findings = limited(WORKER_LIMIT, async {
@@ -124,13 +125,35 @@ async fn devices(report: &mut Report, device: &str) -> bool {
     let findings = findings
         .await
         .unwrap_or_else(|error| vec![("worker".into(), Err(format!("{error:#}")))]);
-    let has_gpu = findings
-        .iter()
-        .any(|(_, found)| found.as_ref().is_ok_and(|text| text.starts_with("gpu-")));
     for (name, found) in findings {
         report.add(&name, found.map_err(anyhow::Error::msg));
     }
-    has_gpu
+    let trials = limited(WORKER_LIMIT, async {
+        let printed = output(Command::from(trial_command(&program)).args(["--device", device])).await?;
+        Ok(serde_json::from_slice::<Vec<Trial>>(&printed)?)
+    });
+    match trials.await {
+        Ok(trials) => models_on_gpus(report, &trials),
+        Err(error) => {
+            report.add("models on GPUs", Err(error));
+            None
+        }
+    }
+}
+
+/// Returns the first GPU that works. If none does, this may be a machine that only trains, and the host's warning says why.
+fn models_on_gpus(report: &mut Report, trials: &[Trial]) -> Option<usize> {
+    let Some(usable) = trials.iter().position(|trial| trial.failure.is_none()) else {
+        return trials.first().map(|_| 0);
+    };
+    for (position, trial) in trials.iter().enumerate() {
+        let found = match &trial.failure {
+            None => Ok("ONNX Runtime runs a net".into()),
+            Some(why) => Err(anyhow::anyhow!("{why}")),
+        };
+        report.add(&format!("models on GPU {position}"), found);
+    }
+    Some(usable)
 }
 
 fn base(url: &str) -> anyhow::Result<String> {
@@ -161,17 +184,18 @@ async fn coordinators(target: anyhow::Result<Target>) -> anyhow::Result<String> 
 }
 
 /// Workers run models with the host's code and library. A machine that only trains needs neither. Returns the devices that work.
-async fn host(report: &mut Report, has_gpu: bool) -> Vec<&'static str> {
+async fn host(report: &mut Report, gpu: Option<usize>) -> Vec<&'static str> {
     let mut devices = Vec::new();
     let Some(program) = imgcalc_cluster::find_beside("imgcalc-host") else {
         report.skip("host", "imgcalc-host is not installed");
         return devices;
     };
-    for device in ["cpu"].into_iter().chain(has_gpu.then_some("cuda")) {
+    let gpu = gpu.map(|position| ("cuda", format!("cuda:{position}")));
+    for (device, option) in [("cpu", "cpu".into())].into_iter().chain(gpu) {
         let name = format!("host on {device}");
         match limited(
             LIMIT,
-            output(Command::new(&program).args(["--check", "--device", device])),
+            output(Command::new(&program).args(["--check", "--device", &option])),
         )
         .await
         {

@@ -1,6 +1,7 @@
 //! `imgcalc find --model`: adds the model, imports a sample with its original files, and writes the spec that tests the two.
 
 use super::{Args, PATIENCE, import, save};
+use crate::run::gpus;
 use crate::run::weights::name_of;
 use imgcalc_client::{spec_file, units};
 use imgcalc_data::Base;
@@ -20,7 +21,7 @@ use std::path::{Path, PathBuf};
 pub(super) const LIMIT: u32 = 5_000;
 /// A model reads only the originals. The dataset's own pixels are thumbnails, so that it serves every model.
 const THUMBNAIL: Size = Size::square(32);
-/// Maximum number of local workers by default. Each holds the model in memory.
+/// Maximum number of local workers by default, unless there are more GPUs. Each holds the model in memory.
 const WORKERS_MAX: u16 = 4;
 
 impl Args {
@@ -62,7 +63,15 @@ impl Args {
         let model = format!("model-{}", Digest::of(&described).short());
         base.put(&model_name_key(&model), described)?;
         let cores = super::cores();
-        let workers = self.workers.unwrap_or(cores.min(WORKERS_MAX));
+        let workers = self.workers.unwrap_or_else(|| {
+            // Bad GPUs count too. The threads that follow from this are part of the build, which a repair must not change.
+            let gpus = if self.site.is_here() {
+                gpus::trials().len()
+            } else {
+                0
+            };
+            cores.min(WORKERS_MAX).max(gpus as u16)
+        });
         let store = self
             .store
             .as_ref()
