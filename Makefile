@@ -35,7 +35,7 @@ setup: set-up-libtorch set-up-onnxruntime set-up-avif
 setup-test: setup set-up-python set-up-python-package set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained \
 	set-up-pyarrow
 # CI gets SKIP_SETUP and SKIP_TESTS from .ci/rotation.py.
-setup-test-all: $(addprefix set-up-,$(filter-out $(SKIP_SETUP),slurm etcd kubernetes chromium axe wasm gpu-stand-in azurite seaweedfs qemu))
+setup-test-all: $(addprefix set-up-,$(filter-out $(SKIP_SETUP),slurm etcd kubernetes chromium axe wasm gpu-null gpu-sim gpu-stand-in azurite seaweedfs qemu))
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
 
 build: setup $(if $(filter 1,$(GPU)),set-up-cuda)
@@ -155,7 +155,7 @@ python-release: setup
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats
 
-$(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-sim gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
+$(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-null gpu-sim gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
 $(addprefix set-up-,coco dashboards lint loaders optuna peers pretrained pyarrow python python-package pytorch servers trackers turbo zstandard): set-up-%:

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstring>
+#include <ctime>
 #include <dlfcn.h>
 #include <list>
 #include <map>
@@ -42,6 +43,7 @@ struct Settings {
     Clock::duration launch = milliseconds("SIM_LAUNCH_MS");
     Clock::duration image = milliseconds("SIM_IMAGE_MS");
     Clock::duration other_image = milliseconds("SIM_OTHER_IMAGE_MS");
+    Clock::duration cpu_image = milliseconds("SIM_CPU_MS");
     std::vector<int> largest_batches = numbers(setting("SIM_MAX_BATCH"));
     std::vector<int> full = numbers(setting("SIM_FULL"));
     std::vector<int> broken = numbers(setting("SIM_BROKEN"));
@@ -270,6 +272,16 @@ Clock::time_point enqueue(const Session &session, int64_t images) {
     return gpu.free_at = std::max(gpu.free_at, Clock::now()) + settings.launch + images * image;
 }
 
+// The programs judge a model by its CPU time, which a sleep would not add to.
+void spin(Clock::duration duration) {
+    const auto used = [] {
+        timespec time;
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+        return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+    };
+    for (const auto end = used() + duration; used() < end;) {}
+}
+
 bool has_broken(int gpu) {
     std::lock_guard guard(state.lock);
     return lists(settings.broken, gpu) && state.gpus[gpu].batches >= settings.broken_after;
@@ -316,6 +328,7 @@ Handle run(Handle handle, Handle options, Names input_names, const Handle *input
     };
     if (session->gpu == CPU) {
         log("run", false);
+        if (session->role == Role::MODEL) spin(images * settings.cpu_image);
         return compute();
     }
     if (has_broken(session->gpu)) {
