@@ -22,6 +22,7 @@ mod hex;
 mod net;
 mod onnx;
 pub mod order;
+mod pixels;
 mod plain;
 mod seal;
 mod students;
@@ -30,6 +31,7 @@ pub use detector::DetectorHeads;
 pub use frozen::{FEATURES, feature_net};
 pub use hex::Hex;
 pub use net::one_convolution;
+pub use pixels::{GraphInput, Normalisation, PADS, PIXELS, graph_inputs};
 pub use seal::BadPackage;
 pub use students::Students;
 

@@ -3,6 +3,7 @@
 pub use crate::task::round::{
     AuditCounts, Course, Findings, Gate, Guess, Learned, Round, Sampling, Spent, Stage, Tally,
 };
+pub use crate::task::round::{LeftOut, Usage};
 
 use crate::package::Students;
 use crate::random::Random;

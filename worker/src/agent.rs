@@ -17,7 +17,7 @@ mod home;
 mod idle;
 mod leftovers;
 mod link;
-mod machine;
+pub(crate) mod machine;
 mod notice;
 mod reporter;
 mod sequence;

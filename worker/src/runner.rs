@@ -92,6 +92,7 @@ pub fn run<S: Stages>(options: Options) -> io::Result<()> {
     if options.requires_gpu {
         crate::onnx_runtime::require_gpu();
     }
+    crate::onnx_runtime::set_gpus((0..=u8::MAX).take(options.devices.into()).collect());
     let inbox = inbox::open();
     let mut context: Option<S> = None;
     let mut job_context = JobContext::default();
@@ -125,7 +126,7 @@ fn attempt<S: Stages>(
         if let Some(task) = JobTask::of(&job.task) {
             let resources = Resources {
                 threads: options.threads,
-                gpus: crate::hardware::uses_gpu().into(),
+                gpus: usize::from(crate::hardware::uses_gpu()) * usize::from(options.devices),
                 learn: S::LEARN,
             };
             return meter::run(Reads::default, &job.task, || {

@@ -21,6 +21,7 @@ pub mod convert;
 pub mod import;
 mod in_order;
 mod labels;
+pub mod memory;
 pub mod pass;
 pub mod predict;
 #[cfg(test)]

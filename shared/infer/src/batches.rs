@@ -1,12 +1,8 @@
-//! The sizes of a net's batches, and a session for each. On a GPU, every change of shape plans all convolutions again.
-
-use ort::session::Session;
-
-use crate::Error;
+//! The sizes of a net's batches. On a GPU, each new shape plans all convolutions, and ONNX Runtime keeps eight plans for each.
 
 /// Larger batches gain nothing on a CPU, and little on a GPU.
 pub const BATCH_MAX: usize = 32;
-/// The sizes below a net's largest on a GPU. Each takes another copy of the weights once it is used.
+/// The sizes below a net's largest on a GPU.
 const SMALLER: [usize; 3] = [1, 4, 16];
 /// On a CPU, a batch has about this many values, whose activations stay in the cache.
 pub(crate) const CACHED_VALUES: usize = 1 << 17;
@@ -18,23 +14,18 @@ pub enum Batches {
     Free(usize),
     /// This number, or one of a few below it. A batch is filled up to the next.
     Stepped(usize),
+    /// This number, or one image. That saves plans where nearly all batches are full.
+    Full(usize),
     /// Always this number, because its file says so.
     Fixed(usize),
 }
 
-type Reopen = Box<dyn Fn() -> Result<Session, Error> + Send + Sync>;
-
-pub(crate) struct Sessions {
-    /// The first serves the first size that is asked for.
-    open: Vec<Session>,
-    sizes: Vec<usize>,
-    /// `None` if one session serves all sizes.
-    reopen: Option<Reopen>,
-}
-
 impl Batches {
     pub fn largest(self) -> usize {
-        let (Batches::Free(largest) | Batches::Stepped(largest) | Batches::Fixed(largest)) = self;
+        let (Batches::Free(largest)
+        | Batches::Stepped(largest)
+        | Batches::Full(largest)
+        | Batches::Fixed(largest)) = self;
         largest
     }
 
@@ -45,7 +36,7 @@ impl Batches {
     /// In rising order. Of free batches, only the smallest and the largest.
     pub fn sizes(self) -> impl Iterator<Item = usize> {
         let smaller = match self {
-            Batches::Free(_) => &SMALLER[..1],
+            Batches::Free(_) | Batches::Full(_) => &SMALLER[..1],
             Batches::Stepped(_) => &SMALLER[..],
             Batches::Fixed(_) => &[],
         };
@@ -66,57 +57,19 @@ impl Batches {
         images - rest + self.sizes().find(|&size| size >= rest).unwrap_or(rest)
     }
 
+    /// The same kind of batches, if memory holds only so many images.
+    pub(crate) fn at_most(self, images: usize) -> Batches {
+        let most = 1 << images.max(1).ilog2();
+        match self {
+            Batches::Free(largest) => Batches::Free(largest.min(images.max(1))),
+            Batches::Stepped(largest) => Batches::Stepped(largest.min(most)),
+            Batches::Full(largest) => Batches::Full(largest.min(most)),
+            Batches::Fixed(_) => self,
+        }
+    }
+
     /// The fewest images in a run whose last digits are those of a full batch. For one image, a CPU sums in another order.
     pub(crate) fn steady_min(self) -> usize {
         if matches!(self, Batches::Free(2..)) { 2 } else { 1 }
-    }
-}
-
-impl Sessions {
-    pub(crate) fn one(session: Session) -> Sessions {
-        Sessions {
-            open: vec![session],
-            sizes: Vec::new(),
-            reopen: None,
-        }
-    }
-
-    pub(crate) fn for_each_size(first: Session, reopen: Reopen) -> Sessions {
-        Sessions {
-            reopen: Some(reopen),
-            ..Sessions::one(first)
-        }
-    }
-
-    /// Whether they are those of a GPU.
-    pub(crate) fn keep_shapes(&self) -> bool {
-        self.reopen.is_some()
-    }
-
-    /// For facts about the file.
-    pub(crate) fn any(&self) -> &Session {
-        &self.open[0]
-    }
-
-    pub(crate) fn of(&mut self, images: usize) -> Result<&mut Session, Error> {
-        let Some(reopen) = &self.reopen else {
-            return Ok(&mut self.open[0]);
-        };
-        let at = self.sizes.iter().take_while(|&&size| size != images).count();
-        if at == self.open.len() {
-            self.open.push(reopen()?);
-        }
-        if at == self.sizes.len() {
-            self.sizes.push(images);
-        }
-        Ok(&mut self.open[at])
-    }
-}
-
-impl std::fmt::Debug for Sessions {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Sessions")
-            .field("sizes", &self.sizes)
-            .finish_non_exhaustive()
     }
 }

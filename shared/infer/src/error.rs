@@ -36,8 +36,8 @@ pub enum Error {
     )]
     Library { path: PathBuf, cause: String },
     #[error(
-        "cannot use the device cuda:{number}; it needs an NVIDIA GPU, CUDA 13, cuDNN 9, and the library from \
-         `pip install onnxruntime-gpu`; otherwise, use the device cpu: {cause}"
+        "cannot use the device cuda:{number}; it needs an NVIDIA GPU, cuDNN 9, and the library from \
+         `pip install onnxruntime-gpu` with its version of CUDA; otherwise, use the device cpu: {cause}"
     )]
     Gpu { number: u8, cause: String },
     #[error(
@@ -135,6 +135,16 @@ pub enum OutputError {
         "the boxes must be shares of the picture, from 0 to 1, but their numbers reach {0:.0}; export the model with such boxes"
     )]
     NotShares(f32),
+}
+
+impl Error {
+    /// The message without the advice for a GPU.
+    pub fn cause(&self) -> String {
+        match self {
+            Error::Gpu { cause, .. } | Error::Trial { cause } | Error::Runtime(cause) => cause.trim().into(),
+            other => other.to_string(),
+        }
+    }
 }
 
 impl<R> From<ort::Error<R>> for Error {

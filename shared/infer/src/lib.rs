@@ -33,6 +33,7 @@
 pub mod audit;
 pub mod batches;
 pub mod cascade;
+mod devices;
 mod error;
 pub mod head;
 mod image;
@@ -43,10 +44,13 @@ pub mod planes;
 pub mod prediction;
 mod predictor;
 pub mod runtime;
+mod session;
 pub mod steps;
 
+pub use devices::DeviceReport;
 pub use error::{Error, InputError, OutputError};
 pub use image::{Contents, Image, Input};
 pub use prediction::Prediction;
 pub use predictor::{Answered, Answers, Caller, Details, Job, Predictor, Route, Work};
 pub use runtime::{Device, Runtime};
+pub use session::{as_net_time, take_net_time};

@@ -2,38 +2,39 @@
 
 mod batching;
 mod box_unit;
+mod inputs;
 mod objects;
 mod outputs;
 mod parts;
 
 pub use box_unit::check_box_unit;
+pub use inputs::{ImageInput, normalise};
 pub use outputs::{Array, Element, softmax};
 pub(crate) use outputs::{check_finite, sigmoid};
 pub use parts::Part;
 
-use crate::batches::Sessions;
+use crate::batches::Batches;
+use crate::devices::{Batch, Request};
 use crate::net::NetAnswer;
 use crate::prediction::Prediction;
+use crate::session::{Session, Values};
 use crate::{Error, InputError};
 use imgcalc_codec::Picture;
 use imgcalc_shared::fit::{Filter, Resize};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
-use ort::session::Session;
-use ort::value::{DynValue, Tensor, TensorElementType};
+use imgcalc_shared::package::{Normalisation, PIXELS};
+use inputs::Normaliser;
 use rayon::prelude::*;
+use std::sync::Arc;
 
-/// The input with which DETR is told which pixels are not padding.
-const MASK: &str = "pixel_mask";
-/// The width and height to which RT-DETR and D-FINE scale their boxes.
-const SIZES: &str = "orig_target_sizes";
-/// Maximum number of images in a batch whose size the model fixes.
-const FIXED_BATCH_MAX: i64 = 1024;
-
-#[derive(Debug)]
+/// A clone shares the weights.
+#[derive(Clone, Debug)]
 pub struct ModelSession {
-    sessions: Sessions,
+    pub(crate) session: Arc<Session>,
     pub input: ImageInput,
+    /// What has been put in front of the file's graph.
+    normalisation: Option<Normalisation>,
     /// The most values in a batch of several images. On a CPU it starts at 0, so that no digit of a proof depends on other images.
     batch_values: usize,
     /// Whether it answers a batch as it does single images, once that has been tried.
@@ -42,124 +43,39 @@ pub struct ModelSession {
     is_for_tables: bool,
 }
 
-/// What a model's file says about its input.
-#[derive(Clone, Debug)]
-pub struct ImageInput {
-    name: String,
-    /// `None` if there is no axis for the images, and −1 if any number will do.
-    batch: Option<i64>,
-    pub channels: u16,
-    /// `None` if any size will do.
-    pub size: Option<Size>,
-    is_interleaved: bool,
-    /// Whether it takes levels as they are, instead of floats.
-    pub takes_bytes: bool,
-    pub element: TensorElementType,
-    takes_sizes: bool,
-    /// Its type and shape, in words.
-    pub described: String,
-    /// The shape of [`MASK`], if the model has that input.
-    mask: Option<Vec<i64>>,
-}
-
-impl ImageInput {
-    fn of(session: &Session) -> Option<ImageInput> {
-        let (masks, others): (Vec<_>, Vec<_>) =
-            session.inputs().iter().partition(|input| input.name() == MASK);
-        let (sizes, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|input| input.name() == SIZES);
-        let [input] = others[..] else { return None };
-        let (batch, sides) = match input.dtype().tensor_shape()?[..] {
-            [a, b, c] => (None, [a, b, c]),
-            [batch @ (-1 | 1..=FIXED_BATCH_MAX), a, b, c] => (Some(batch), [a, b, c]),
-            _ => return None,
-        };
-        let (channels, sides, is_interleaved) = match sides {
-            [channels @ (1 | 3), height, width] => (channels, [height, width], false),
-            [height, width, channels @ (1 | 3)] => (channels, [height, width], true),
-            [-1, height, width] => (3, [height, width], false),
-            _ => return None,
-        };
-        let [height, width] = sides.map(|side| u32::try_from(side).ok());
-        Some(ImageInput {
-            name: input.name().into(),
-            batch,
-            channels: channels as u16,
-            size: height.zip(width).map(|(height, width)| Size { height, width }),
-            is_interleaved,
-            takes_bytes: match input.dtype().tensor_type()? {
-                TensorElementType::Float32 | TensorElementType::Float16 => false,
-                TensorElementType::Uint8 | TensorElementType::Int8 | TensorElementType::Int32 => true,
-                _ => return None,
-            },
-            element: input.dtype().tensor_type()?,
-            takes_sizes: !sizes.is_empty(),
-            described: input.dtype().to_string(),
-            mask: masks
-                .first()
-                .and_then(|mask| Some(mask.dtype().tensor_shape()?.to_vec())),
-        })
-    }
-}
-
-/// Appends the numbers that a model gets for a picture: channel after channel, unless they are interleaved.
-pub fn normalise(picture: &Picture, model: &Model, is_interleaved: bool, values: &mut Vec<f32>) {
-    let start = values.len();
-    values.resize(start + picture.samples.len(), 0.0);
-    normalise_into(picture, model, is_interleaved, &mut values[start..]);
-}
-
-fn normalise_into(picture: &Picture, model: &Model, is_interleaved: bool, values: &mut [f32]) {
-    let channels = usize::from(picture.channels);
-    for channel in 0..channels {
-        let by_level: [f32; 256] =
-            std::array::from_fn(|level| ((level as f64 - model.mean[channel]) / model.std[channel]) as f32);
-        let source = if model.bgr {
-            channels - 1 - channel
-        } else {
-            channel
-        };
-        let own = picture
-            .samples
-            .chunks_exact(channels)
-            .map(|pixel| by_level[usize::from(pixel[source])]);
-        if is_interleaved {
-            values
-                .chunks_exact_mut(channels)
-                .zip(own)
-                .for_each(|(pixel, own)| pixel[channel] = own);
-        } else {
-            let plane = &mut values[channel * picture.samples.len() / channels..];
-            plane.iter_mut().zip(own).for_each(|(value, own)| *value = own);
-        }
-    }
-}
-
 impl ModelSession {
-    pub(crate) fn new(sessions: Sessions) -> Result<ModelSession, Error> {
-        let Some(input) = ImageInput::of(sessions.any()) else {
-            let inputs = sessions
-                .any()
-                .inputs()
+    /// `prepended` is the file's own input, and the normalisation that the session may have in front of it.
+    pub(crate) fn new(
+        session: Arc<Session>,
+        prepended: Option<(ImageInput, Normalisation)>,
+    ) -> Result<ModelSession, Error> {
+        let inputs = session.any().inputs();
+        let (input, normalisation) = prepended
+            .filter(|_| inputs.iter().any(|input| input.name() == PIXELS))
+            .unzip();
+        let Some(input) = input.or_else(|| ImageInput::of(inputs)) else {
+            let inputs = inputs
                 .iter()
                 .map(|input| format!("{:?} {}", input.name(), input.dtype()));
             return Err(Error::ModelInputs(inputs.collect()));
         };
         Ok(ModelSession {
-            batch_values: if sessions.keep_shapes() {
+            batch_values: if session.has_gpu_batches {
                 batching::GPU_VALUES
             } else {
                 0
             },
             takes_batches: None,
             is_for_tables: false,
-            sessions,
+            session,
             input,
+            normalisation,
         })
     }
 
     /// The names of all outputs.
     pub fn output_names(&self) -> Vec<String> {
-        self.sessions
+        self.session
             .any()
             .outputs()
             .iter()
@@ -169,7 +85,7 @@ impl ModelSession {
 
     /// The names and types of the outputs that are not among these arrays.
     pub fn other_outputs(&self, arrays: &[Array]) -> Vec<String> {
-        self.sessions
+        self.session
             .any()
             .outputs()
             .iter()
@@ -180,7 +96,7 @@ impl ModelSession {
 
     /// An entry of the file's metadata.
     pub fn metadata(&self, key: &str) -> Option<String> {
-        self.sessions.any().metadata().ok()?.custom(key)
+        self.session.any().metadata().ok()?.custom(key)
     }
 
     /// One prediction for each picture, which has been resized already. Objects are listed down to [`Model::score_min`].
@@ -192,9 +108,10 @@ impl ModelSession {
     pub(crate) fn answer(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<NetAnswer>, Error> {
         let shrink =
             |picture: &&Picture| picture.resized(Resize::stretch(Filter::OpenCv), model.shrunk(picture.size));
+        let values = pictures.iter().map(|picture| picture.samples.len()).sum();
         let shrunk: Vec<Picture> = match model.rules.shrink {
             None => Vec::new(),
-            Some(_) if self.sessions.keep_shapes() => pictures.par_iter().map(shrink).collect(),
+            Some(_) if self.uses_all_cores(values) => pictures.par_iter().map(shrink).collect(),
             Some(_) => pictures.iter().map(shrink).collect(),
         };
         let pictures: Vec<&Picture> = if shrunk.is_empty() {
@@ -204,151 +121,110 @@ impl ModelSession {
         };
         let mut predictions = Vec::with_capacity(pictures.len());
         for places in self.batches(model, &pictures) {
-            let batch: Vec<&Picture> = places.iter().map(|&at| pictures[at]).collect();
-            let sizes = self.batch_sizes(model, batch[0].size);
-            let least = if self.is_for_tables { sizes.steady_min() } else { 1 };
-            let images = sizes.padded(batch.len()).max(least);
-            let arrays = self.run(model, &batch, images)?;
-            predictions.extend(places.into_iter().zip(outputs::read(
-                model,
-                &arrays,
-                images,
-                batch[0].size,
-                self.is_for_tables,
-            )?));
+            let alike: Vec<&Picture> = places.iter().map(|&at| pictures[at]).collect();
+            let size = alike[0].size;
+            let batches = self.batch_sizes(model, size);
+            let mut answers = Vec::with_capacity(alike.len());
+            // A device that is short of memory takes only some.
+            while answers.len() < alike.len() {
+                let rest = &alike[answers.len()..];
+                let (arrays, batch) =
+                    self.run(model, rest, self.request(model, size, rest.len(), batches))?;
+                let read = outputs::read(model, &arrays, batch.computed, size, self.is_for_tables)?;
+                answers.extend(read.into_iter().take(batch.taken));
+            }
+            predictions.extend(places.into_iter().zip(answers));
         }
         predictions.sort_by_key(|(at, _)| *at);
         Ok(predictions.into_iter().map(|(_, own)| own).collect())
     }
 
+    /// Whether work on pictures with this number of values is shared among all cores.
+    pub(crate) fn uses_all_cores(&self, values: usize) -> bool {
+        self.session.has_gpu_batches && values >= inputs::PARALLEL_VALUES_MIN
+    }
+
     /// `None` if it takes any number of images.
     pub fn fixed_batch(&self) -> Option<usize> {
-        self.input.batch.unwrap_or(1).try_into().ok()
+        self.input.fixed_batch()
     }
 
     /// The outputs that `model` names, or all if it names none, for one batch. A short batch is filled with repeats.
     pub fn outputs(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<Array>, Error> {
         let images = self.batch_sizes(model, pictures[0].size).padded(pictures.len());
-        self.run(model, pictures, images)
+        self.run_whole(model, pictures, images)
     }
 
-    fn run(&mut self, model: &Model, pictures: &[&Picture], images: usize) -> Result<Vec<Array>, Error> {
-        let inputs = self.inputs(model, pictures, images)?;
-        let outputs = self.sessions.of(images)?.run(inputs)?;
+    /// One run with this number of images, in which the pictures repeat.
+    fn run_whole(&self, model: &Model, pictures: &[&Picture], images: usize) -> Result<Vec<Array>, Error> {
+        let request = Request::whole(images, input_values(model, pictures[0].size));
+        Ok(self.run(model, pictures, request)?.0)
+    }
+
+    fn request(&self, model: &Model, size: Size, images: usize, batches: Batches) -> Request {
+        Request {
+            images,
+            values: input_values(model, size),
+            batches,
+            is_steady: self.is_for_tables,
+        }
+    }
+
+    fn run(
+        &self,
+        model: &Model,
+        pictures: &[&Picture],
+        request: Request,
+    ) -> Result<(Vec<Array>, Batch), Error> {
+        let (outputs, batch) = self
+            .session
+            .run(request, |batch| self.inputs(model, pictures, batch))?;
         if model.outputs.is_empty() {
-            return Ok(outputs
-                .iter()
-                .filter_map(|(name, value)| Array::of(name, &value))
-                .collect());
+            return Ok((arrays(&outputs), batch));
         }
         let named = |name: &String| {
             let array = outputs
-                .get(name)
-                .and_then(|value| Array::of(name, value))
+                .iter()
+                .find(|(own, _)| own == name)
+                .and_then(|(_, value)| Array::of(name, value))
                 .ok_or_else(|| Error::MissingOutput(name.clone()))?;
             check_finite(name, &array.values)?;
             Ok(array)
         };
-        model.outputs.iter().map(named).collect()
+        Ok((
+            model.outputs.iter().map(named).collect::<Result<_, Error>>()?,
+            batch,
+        ))
     }
 
-    /// All that the model gets for one picture.
+    /// All that the model's own graph gets for one picture.
     pub fn input_arrays(&self, model: &Model, picture: &Picture) -> Result<Vec<Array>, Error> {
-        Ok(self
-            .inputs(model, &[picture], 1)?
-            .iter()
-            .filter_map(|(name, value)| Array::of(name, value))
-            .collect())
+        Ok(arrays(&self.input.values(
+            model,
+            &[picture],
+            1,
+            Normaliser::Thread,
+        )?))
     }
 
-    /// For so many images, unless the model fixes their number.
-    fn inputs(
-        &self,
-        model: &Model,
-        pictures: &[&Picture],
-        images: usize,
-    ) -> Result<Vec<(String, DynValue)>, Error> {
-        let input = &self.input;
-        let images = self.fixed_batch().unwrap_or(images);
-        let sides = |size: Size| [size.height as usize, size.width as usize];
-        let own = sides(pictures[0].size);
-        let [height, width] = model.padded.map_or(own, sides);
-        if own[0] > height || own[1] > width {
-            return Err(InputError::BeyondPadding.into());
-        }
-        let channels = usize::from(model.channels);
-        let sides = if input.is_interleaved {
-            [height, width, channels]
-        } else {
-            [channels, height, width]
+    fn inputs(&self, model: &Model, pictures: &[&Picture], batch: Batch) -> Result<Values, Error> {
+        let normaliser = match self.normalisation {
+            Some(own) if own == Normalisation::of(model) => Normaliser::Graph,
+            Some(_) => return Err(InputError::OtherNet.into()),
+            None if self.session.has_gpu_batches => Normaliser::AllCores,
+            None => Normaliser::Thread,
         };
-        let shape = Vec::from_iter(input.batch.map(|_| images).into_iter().chain(sides));
-        let samples = pictures[0].samples.len();
-        let mut values = vec![0.0; images * samples];
-        let fill = |(nth, values): (usize, &mut [f32])| {
-            normalise_into(
-                pictures[nth % pictures.len()],
-                model,
-                input.is_interleaved,
-                values,
-            );
-        };
-        if self.sessions.keep_shapes() {
-            // On one core, this would take about as long as a GPU takes for the net.
-            values.par_chunks_mut(samples).enumerate().for_each(fill);
-        } else {
-            values.chunks_mut(samples).enumerate().for_each(fill);
-        }
-        if model.padded.is_some() {
-            let each = if input.is_interleaved { channels } else { 1 };
-            values = padded(&values, [own[0], each * own[1]], [height, each * width]);
-        }
-        let tensor = if input.element == TensorElementType::Int32 {
-            let levels: Vec<_> = values.into_iter().map(|value| value.round() as i32).collect();
-            Tensor::from_array((shape, levels))?.into_dyn()
-        } else if input.element == TensorElementType::Float16 {
-            let halves: Vec<_> = values.into_iter().map(half::f16::from_f32).collect();
-            Tensor::from_array((shape, halves))?.into_dyn()
-        } else if input.element == TensorElementType::Int8 {
-            let levels: Vec<_> = values.into_iter().map(|value| value.round() as i8).collect();
-            Tensor::from_array((shape, levels))?.into_dyn()
-        } else if input.takes_bytes {
-            Tensor::from_array((
-                shape,
-                Vec::from_iter(values.into_iter().map(|value| value.round() as u8)),
-            ))?
-            .into_dyn()
-        } else {
-            Tensor::from_array((shape, values))?.into_dyn()
-        };
-        let mut inputs = vec![(input.name.clone(), tensor)];
-        if input.takes_sizes {
-            let sizes = [width as i64, height as i64].repeat(images);
-            inputs.push((SIZES.into(), Tensor::from_array(([images, 2], sizes))?.into_dyn()));
-        }
-        if let Some(stated) = &input.mask {
-            let shape = Vec::from_iter(
-                stated
-                    .iter()
-                    .zip([images, height, width])
-                    .map(|(&stated, own)| usize::try_from(stated).unwrap_or(own)),
-            );
-            let ones = if model.padded.is_some() {
-                padded(&vec![1_i64; images * own[0] * own[1]], own, [height, width])
-            } else {
-                vec![1; shape.iter().product()]
-            };
-            inputs.push((MASK.into(), Tensor::from_array((shape, ones))?.into_dyn()));
-        }
-        Ok(inputs)
+        let pictures = &pictures[..batch.taken.min(pictures.len())];
+        self.input.values(model, pictures, batch.computed, normaliser)
     }
 }
 
-/// Planes of `from` rows and columns, with zeros on the right and below.
-fn padded<T: Copy + Default>(values: &[T], from: [usize; 2], to: [usize; 2]) -> Vec<T> {
-    let mut all = vec![T::default(); values.len() / (from[0] * from[1]) * to[0] * to[1]];
-    for (at, row) in values.chunks(from[1]).enumerate() {
-        all[(at / from[0] * to[0] + at % from[0]) * to[1]..][..from[1]].copy_from_slice(row);
-    }
-    all
+/// The number of values in the input for a picture of this size.
+fn input_values(model: &Model, size: Size) -> usize {
+    let Size { height, width } = model.padded.unwrap_or(size);
+    height as usize * width as usize * usize::from(model.channels)
+}
+
+fn arrays(values: &Values) -> Vec<Array> {
+    Vec::from_iter(values.iter().filter_map(|(name, value)| Array::of(name, value)))
 }

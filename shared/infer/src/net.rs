@@ -1,9 +1,11 @@
 //! The net of one package in ONNX Runtime: from a batch of prepared images to predictions.
 
-use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES, Sessions};
+use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES};
+use crate::devices::{Batch, DeviceReport, Request};
 use crate::model::{ModelSession, check_finite, sigmoid, softmax};
 use crate::planes::{self, Prepared};
 use crate::prediction::{Prediction, Shortlist};
+use crate::session::{Session, Values};
 use crate::{Error, InputError};
 use imgcalc_codec::{Picture, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
@@ -12,27 +14,29 @@ use imgcalc_shared::fit::Fit;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::package::{InputType, Package};
 use imgcalc_shared::task::BatchTimes;
-use ort::session::SessionOutputs;
-use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
+use ort::value::{PrimitiveTensorElementType, Tensor};
+use rayon::prelude::*;
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) type NetAnswer = (Prediction, Option<Shortlist>);
 
-#[derive(Debug)]
+/// A clone shares the weights, and may run at the same time.
+#[derive(Clone, Debug)]
 pub struct Net {
     body: Body,
     pub package: Package,
     /// For a model, those of an input of its usual size.
     pub batches: Batches,
-    /// The fewest images in a run of a graph.
-    batch_min: usize,
+    /// See [`Net::for_tables`].
+    is_for_tables: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Body {
     /// A graph that starts from planes.
-    Graph(Sessions, Reading),
+    Graph(Arc<Session>, Reading),
     Model(Box<PackagedModel>),
 }
 
@@ -46,7 +50,7 @@ pub(crate) enum Reading {
     Sigmoid,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct PackagedModel {
     session: ModelSession,
     model: Model,
@@ -68,15 +72,15 @@ impl Reading {
 }
 
 impl Net {
-    pub(crate) fn new(sessions: Sessions, package: Package, reading: Reading) -> Net {
+    pub(crate) fn new(session: Arc<Session>, package: Package, reading: Reading) -> Net {
         Net {
-            batches: if sessions.keep_shapes() {
+            batches: if session.has_gpu_batches {
                 Batches::Stepped(BATCH_MAX)
             } else {
                 Batches::Free(CACHED_VALUES.div_ceil(package.shape().values()).min(BATCH_MAX))
             },
-            batch_min: 1,
-            body: Body::Graph(sessions, reading),
+            is_for_tables: false,
+            body: Body::Graph(session, reading),
             package,
         }
     }
@@ -90,7 +94,7 @@ impl Net {
         let mut session = session.with_batches();
         Ok(Net {
             batches: session.batch_sizes(&model, model.shrunk(model.size)),
-            batch_min: 1,
+            is_for_tables: false,
             body: Body::Model(
                 PackagedModel {
                     session,
@@ -104,13 +108,59 @@ impl Net {
     }
 
     /// The same net for answers that are kept. On a CPU, their digits do not depend on how images are cut into batches, and a model
-    /// that detects also gives a [`Shortlist`].
+    /// that detects also gives a [`Shortlist`]. A GPU gets fewer sizes of batches.
     pub fn for_tables(mut self) -> Net {
         match &mut self.body {
-            Body::Graph(..) => self.batch_min = self.batches.steady_min(),
+            Body::Graph(..) => {}
             Body::Model(packaged) => packaged.session.use_for_tables(&packaged.model),
         }
+        let has_one_shape = self
+            .package
+            .model
+            .as_ref()
+            .is_none_or(|model| model.resize.frame.is_fixed());
+        if let Batches::Stepped(largest) = self.batches
+            && has_one_shape
+        {
+            self.batches = Batches::Full(largest);
+        }
+        self.is_for_tables = true;
         self
+    }
+
+    /// The same net with another description, which may differ in how files become its input, but not in that input.
+    pub(crate) fn with_package(mut self, package: Package) -> Net {
+        if let (Body::Model(packaged), Some(model)) = (&mut self.body, &package.model) {
+            packaged.model = model.clone();
+        }
+        Net { package, ..self }
+    }
+
+    pub fn devices(&self) -> DeviceReport {
+        self.session().devices()
+    }
+
+    /// Lets all GPUs plan each size of batch, side by side. Any errors come again with real images.
+    pub fn warm_up(&self) {
+        match &self.body {
+            _ if !self.session().has_gpu_batches => {}
+            Body::Graph(session, _) => {
+                for images in self.batches.sizes() {
+                    session.warm_up(self.request(images), |batch| self.inputs(&[], batch));
+                }
+            }
+            Body::Model(packaged) => {
+                let PackagedModel { session, model, .. } = &**packaged;
+                session.warm_up(model, model.shrunk(model.size), self.batches);
+            }
+        }
+    }
+
+    fn session(&self) -> &Session {
+        match &self.body {
+            Body::Graph(session, _) => session,
+            Body::Model(packaged) => &packaged.session.session,
+        }
     }
 
     /// One result for each image. If the batch fails, its images run one by one, so that a bad one fails alone.
@@ -143,16 +193,16 @@ impl Net {
             return packaged.answer(images, &self.package);
         }
         let values = self.package.shape().values();
-        let mut planes = Vec::with_capacity(images.len() * values);
+        let mut planes = Vec::with_capacity(images.len());
         for image in images {
             match image {
-                Prepared::Planes(own) if own.len() == values => planes.extend_from_slice(own),
+                Prepared::Planes(own) if own.len() == values => planes.push(&own[..]),
                 Prepared::Planes(_) | Prepared::Values(_) | Prepared::Picture(_) => {
                     return Err(InputError::OtherNet.into());
                 }
             }
         }
-        let predictions = self.predict(&planes)?;
+        let predictions = self.predict_planes(&planes)?;
         Ok(predictions
             .into_iter()
             .map(|prediction| (prediction, None))
@@ -176,42 +226,73 @@ impl Net {
 
     /// [`Net::predict_all`] for one of our own nets, from the planes of all images.
     pub fn predict(&mut self, planes: &[i16]) -> Result<Vec<Prediction>, Error> {
-        let Body::Graph(_, reading) = self.body else {
+        self.predict_planes(&self.images_in(planes))
+    }
+
+    fn images_in<'a>(&self, planes: &'a [i16]) -> Vec<&'a [i16]> {
+        planes.chunks(self.package.shape().values()).collect()
+    }
+
+    fn predict_planes(&self, images: &[&[i16]]) -> Result<Vec<Prediction>, Error> {
+        let Body::Graph(session, reading) = &self.body else {
             return Err(InputError::OtherNet.into());
         };
-        let mut all = Vec::new();
-        for planes in planes.chunks(self.batches.largest() * self.package.shape().values()) {
-            let batch = self.filled(planes);
-            all.extend(self.by_graph(&batch, reading)?);
+        let mut all = Vec::with_capacity(images.len());
+        while all.len() < images.len() {
+            let rest = &images[all.len()..];
+            let (outputs, batch) = session.run(self.request(rest.len()), |batch| self.inputs(rest, batch))?;
+            let predictions = self.read(&outputs, batch.computed, *reading)?;
+            all.extend(predictions.into_iter().take(batch.taken));
         }
-        all.truncate(planes.len() / self.package.shape().values());
         Ok(all)
     }
 
-    /// A batch as the graph gets it: followed by blank images if it must have one of a few sizes.
-    pub fn filled<'a>(&self, planes: &'a [i16]) -> Cow<'a, [i16]> {
-        let each = self.package.shape().values();
-        let values = self.batches.padded(planes.len() / each).max(self.batch_min) * each;
-        let mut batch = Cow::Borrowed(planes);
-        if planes.len() < values {
-            batch.to_mut().resize(values, 0);
+    fn request(&self, images: usize) -> Request {
+        Request {
+            images,
+            values: self.package.shape().values(),
+            batches: self.batches,
+            is_steady: self.is_for_tables,
         }
-        batch
     }
 
-    fn by_graph(&mut self, planes: &[i16], reading: Reading) -> Result<Vec<Prediction>, Error> {
+    /// A graph's input for the first of these images. Blank ones fill the batch.
+    fn inputs(&self, images: &[&[i16]], batch: Batch) -> Result<Values, Error> {
+        let shape = self.package.shape();
+        let sides = [
+            batch.computed,
+            shape.channels.into(),
+            shape.height.into(),
+            shape.width.into(),
+        ];
+        let mut planes = Vec::with_capacity(batch.computed * shape.values());
+        for image in images.iter().take(batch.taken) {
+            if image.len() != shape.values() {
+                return Err(InputError::OtherNet.into());
+            }
+            planes.extend_from_slice(image);
+        }
+        planes.resize(batch.computed * shape.values(), 0);
+        let tensor = match self.package.variant.input {
+            InputType::Int16 | InputType::Pixels => Tensor::from_array((sides, planes))?.into_dyn(),
+            InputType::Float32 => {
+                Tensor::from_array((sides, Vec::from_iter(planes.into_iter().map(f32::from))))?.into_dyn()
+            }
+        };
+        Ok(vec![("planes".into(), tensor)])
+    }
+
+    fn read(&self, outputs: &Values, images: usize, reading: Reading) -> Result<Vec<Prediction>, Error> {
         let (finds, classes) = (self.package.variant.finds, self.package.classes.len());
-        let images = planes.len() / self.package.shape().values();
-        let outputs = self.run(planes)?;
         if finds != Truth::Classes {
-            return objects(&outputs, images, classes, finds == Truth::Masks);
+            return objects(outputs, images, classes, finds == Truth::Masks);
         }
         let name = if reading == Reading::AsPackaged {
             "probabilities"
         } else {
             "logits"
         };
-        let all = output::<f32>(&outputs, name)?;
+        let all = output::<f32>(outputs, name)?;
         if classes == 0 || all.len() != images * classes {
             return Err(Error::Classes);
         }
@@ -233,30 +314,13 @@ impl Net {
 
     /// A classifier's logits: images × classes.
     pub fn logits(&mut self, planes: &[i16]) -> Result<Vec<f32>, Error> {
-        Ok(output(&self.run(planes)?, "logits")?.to_vec())
-    }
-
-    fn run(&mut self, planes: &[i16]) -> Result<SessionOutputs<'_>, Error> {
-        let Body::Graph(sessions, _) = &mut self.body else {
+        let Body::Graph(session, _) = &self.body else {
             return Err(InputError::OtherNet.into());
         };
-        let shape = self.package.shape();
-        let sides = [
-            planes.len() / shape.values(),
-            shape.channels.into(),
-            shape.height.into(),
-            shape.width.into(),
-        ];
-        let session = sessions.of(sides[0])?;
-        Ok(match self.package.variant.input {
-            InputType::Int16 | InputType::Pixels => {
-                session.run(ort::inputs!["planes" => TensorRef::from_array_view((sides, planes))?])
-            }
-            InputType::Float32 => {
-                let floats = Vec::from_iter(planes.iter().copied().map(f32::from));
-                session.run(ort::inputs!["planes" => Tensor::from_array((sides, floats))?])
-            }
-        }?)
+        let images = self.images_in(planes);
+        let request = Request::whole(images.len(), self.package.shape().values());
+        let (outputs, _) = session.run(request, |batch| self.inputs(&images, batch))?;
+        Ok(output(&outputs, "logits")?.to_vec())
     }
 }
 
@@ -272,10 +336,17 @@ impl PackagedModel {
     }
 
     fn answer(&mut self, images: &[Prepared], package: &Package) -> Result<Vec<NetAnswer>, Error> {
-        let pictures: Vec<_> = images
-            .iter()
-            .map(|image| self.picture(image))
-            .collect::<Result<_, _>>()?;
+        let encoded = images.iter().filter(|image| matches!(image, Prepared::Values(_)));
+        let pixels = encoded.count() * package.size.height as usize * package.size.width as usize;
+        let picture = |image| self.picture(image);
+        let pictures: Vec<_> = if self
+            .session
+            .uses_all_cores(pixels * usize::from(package.channels))
+        {
+            images.par_iter().map(picture).collect::<Result<_, _>>()?
+        } else {
+            images.iter().map(picture).collect::<Result<_, _>>()?
+        };
         let pictures: Vec<&Picture> = pictures.iter().map(Cow::as_ref).collect();
         let model = &self.model;
         let mut answers = self.session.answer(model, &pictures)?;
@@ -299,19 +370,17 @@ impl PackagedModel {
     }
 }
 
-fn output<'a, T: PrimitiveTensorElementType>(
-    outputs: &'a SessionOutputs,
-    name: &str,
-) -> Result<&'a [T], Error> {
-    let output = outputs
-        .get(name)
+fn output<'a, T: PrimitiveTensorElementType>(outputs: &'a Values, name: &str) -> Result<&'a [T], Error> {
+    let (_, output) = outputs
+        .iter()
+        .find(|(own, _)| own == name)
         .ok_or_else(|| Error::MissingOutput(name.into()))?;
     Ok(output.try_extract_tensor()?.1)
 }
 
 /// A detector returns equally many boxes for every image. Those with a score of 0 only fill that number.
 fn objects(
-    outputs: &SessionOutputs,
+    outputs: &Values,
     images: usize,
     classes: usize,
     has_masks: bool,

@@ -21,7 +21,9 @@ use crate::{Device, Error, Input, Prediction, Runtime};
 use job::Timing;
 
 /// Several threads may share one. They decode side by side, and take turns at each net.
-#[derive(Debug)]
+///
+/// A clone shares the weights, the audit and the threads that decode, but does not wait for the nets of the original.
+#[derive(Clone, Debug)]
 pub struct Predictor {
     /// In the order in which they run.
     nets: Vec<SharedNet>,
@@ -30,7 +32,7 @@ pub struct Predictor {
     student_pictures: Option<Arc<Package>>,
     audit: Option<Arc<Audit>>,
     /// Without them, the caller's thread decodes.
-    decoders: Option<ThreadPool>,
+    decoders: Option<Arc<ThreadPool>>,
 }
 
 #[derive(Debug)]
@@ -86,12 +88,24 @@ impl Predictor {
             student_pictures: None,
             cascade: steps.cascade,
             audit: steps.audit,
-            decoders: decoders.transpose().map_err(Error::Threads)?,
+            decoders: decoders.transpose().map_err(Error::Threads)?.map(Arc::new),
         })
     }
 
     pub fn package(&self) -> &Arc<Package> {
         &self.nets[self.cascade.last()].package
+    }
+
+    /// A clone whose last net has another description. That may differ in how files become its input, but not in that input.
+    pub fn with_package(&self, package: Package) -> Predictor {
+        let mut other = self.clone();
+        other.nets[self.cascade.last()] = SharedNet::new(self.last_net().clone().with_package(package));
+        other
+    }
+
+    /// See [`Net::warm_up`].
+    pub fn warm_up(&self) {
+        self.nets.iter().for_each(|net| net.lock().warm_up());
     }
 
     /// `None` unless the package has students.
@@ -146,9 +160,8 @@ impl Predictor {
         )
     }
 
-    /// Puts a student before a plain model, in place of any other. `package` describes the two together.
+    /// Puts a student before a plain model. `package` describes the two together.
     pub fn add_student(&mut self, student: Net, package: Package) -> Result<(), Error> {
-        self.remove_student();
         match (&package.model, &package.students) {
             (Some(model), Some(students))
                 if self.nets.len() == 1 && students.keeps == [student.package.format.keep()] =>
@@ -160,14 +173,6 @@ impl Predictor {
         self.nets.insert(0, SharedNet::new(student));
         self.student_pictures = Some(package.into());
         Ok(())
-    }
-
-    /// Undoes [`Predictor::add_student`]. A package's own steps stay.
-    pub fn remove_student(&mut self) {
-        if self.student_pictures.take().is_some() {
-            self.nets.remove(0);
-            self.cascade = Cascade::default();
-        }
     }
 
     /// For inputs that are prepared already.
@@ -185,6 +190,16 @@ impl Predictor {
             Step::Last
         } else {
             Step::Early(self.nets[step].package.format.keep())
+        }
+    }
+}
+
+impl Clone for SharedNet {
+    fn clone(&self) -> SharedNet {
+        SharedNet {
+            package: self.package.clone(),
+            batch: self.batch,
+            net: Mutex::new(self.lock().clone()),
         }
     }
 }

@@ -1,20 +1,23 @@
-//! ONNX Runtime, and the device on which it runs nets.
+//! ONNX Runtime, and the devices on which it runs nets.
 
 use crate::Error;
-use crate::batches::Sessions;
-use crate::model::ModelSession;
+use crate::devices::side_by_side;
+use crate::model::{ImageInput, ModelSession};
 use crate::net::{Net, Reading};
+use crate::session::{OpenSessions, Session};
+use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Model;
-use imgcalc_shared::package::{Package, one_convolution};
+use imgcalc_shared::package::{Normalisation, Package, one_convolution};
 use ort::environment::Environment;
 use ort::ep::CUDA;
 use ort::ep::cuda::ConvAlgorithmSearch;
-use ort::session::Session;
 use ort::session::builder::SessionBuilder;
 use ort::value::Tensor;
+use serde::Serialize;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Device {
@@ -26,13 +29,25 @@ pub enum Device {
 #[derive(Clone, Debug)]
 pub struct Runtime {
     environment: Environment,
-    device: Device,
+    /// The CPU, or some GPUs. A batch runs on one of them.
+    devices: Vec<Device>,
     /// Number of threads for each net.
     threads: usize,
     /// Whether batches have one of a few sizes, as on a GPU.
     keeps_shape: bool,
     /// Whether a GPU's convolutions are chosen as ONNX Runtime does by default. That delays the first batch of every shape.
     searches_algorithms: bool,
+    /// On a GPU, a file that is opened again shares the session that it has.
+    sessions: Arc<OpenSessions>,
+}
+
+impl fmt::Display for Device {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Device::Cpu => f.write_str("cpu"),
+            Device::Cuda(number) => write!(f, "cuda:{number}"),
+        }
+    }
 }
 
 impl FromStr for Device {
@@ -57,32 +72,48 @@ impl Runtime {
     pub fn load(library: Option<&Path>, device: Device, threads: usize) -> Result<Runtime, Error> {
         let runtime = Runtime {
             environment: environment(library)?,
-            device,
+            devices: vec![device],
             threads,
             keeps_shape: device != Device::Cpu,
             searches_algorithms: false,
+            sessions: Arc::default(),
         };
-        runtime.builder(false)?;
+        runtime.builder(device, false)?;
         Ok(runtime)
     }
 
-    /// The same library on another device.
-    pub fn on(&self, device: Device) -> Result<Runtime, Error> {
-        Runtime::load(None, device, self.threads)
+    /// The same library on these GPUs, which have passed [`Runtime::check_gpus`]. Without any, it is unchanged.
+    pub fn on_gpus(self, numbers: &[u8]) -> Runtime {
+        if numbers.is_empty() {
+            return self;
+        }
+        Runtime {
+            devices: numbers.iter().copied().map(Device::Cuda).collect(),
+            keeps_shape: true,
+            sessions: Arc::default(),
+            ..self
+        }
     }
 
     /// Runs a tiny net. Only that shows whether cuDNN loads, and whether the runtime has kernels for the GPU.
     pub fn check(&self) -> Result<(), Error> {
+        self.devices.iter().try_for_each(|device| self.check_on(*device))
+    }
+
+    /// The same on each of these GPUs, all at once.
+    pub fn check_gpus(&self, numbers: &[u8]) -> Vec<Result<(), Error>> {
+        side_by_side(numbers, |number| self.check_on(Device::Cuda(*number)))
+    }
+
+    fn check_on(&self, device: Device) -> Result<(), Error> {
         let run = || {
             let pictures = Tensor::from_array(([1, 1, 4, 4], vec![0.0_f32; 16]))?;
-            self.builder(false)?
+            self.builder(device, false)?
                 .commit_from_memory(&one_convolution())?
                 .run(ort::inputs![pictures])?;
             Ok(())
         };
-        run().map_err(|why: Error| Error::Trial {
-            cause: why.to_string(),
-        })
+        run().map_err(|why: Error| Error::Trial { cause: why.cause() })
     }
 
     /// The same runtime with another number of threads for each net.
@@ -111,10 +142,6 @@ impl Runtime {
         self.keeps_shape
     }
 
-    pub fn device(&self) -> Device {
-        self.device
-    }
-
     /// Checks the file of a package, and prepares its net for running.
     pub fn open(&self, file: &[u8]) -> Result<Net, Error> {
         let package = Package::open(file)?;
@@ -124,7 +151,7 @@ impl Runtime {
     /// The same for an ONNX file that would have this description in a package.
     pub fn open_described(&self, file: &[u8], package: Package) -> Result<Net, Error> {
         if let Some(model) = package.model.clone() {
-            return Net::of_model(self.open_model(file)?, model, package);
+            return Net::of_model(self.open_model_for(file, &model)?, model, package);
         }
         self.open_graph(file, package, Reading::AsPackaged)
     }
@@ -135,64 +162,90 @@ impl Runtime {
     }
 
     fn open_graph(&self, file: &[u8], package: Package, reading: Reading) -> Result<Net, Error> {
-        let name = package.name.clone();
-        let sessions = self.sessions(file, move |runtime, file| {
-            if runtime.device != Device::Cpu {
-                match runtime
-                    .builder(false)?
-                    .with_disable_cpu_fallback()?
-                    .commit_from_memory(file)
-                {
+        let is_student = reading != Reading::AsPackaged;
+        let session = self.shared(file, ("graph", is_student), || {
+            if self.devices != [Device::Cpu] {
+                match self.session(file, false, |builder| Ok(builder.with_disable_cpu_fallback()?)) {
                     Ok(session) => return Ok(session),
                     // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
-                    Err(why) => tracing::warn!(package = name, "some operators run on the CPU: {why}"),
+                    Err(why) => {
+                        tracing::warn!(package = package.name, "some operators run on the CPU: {why}")
+                    }
                 }
             }
-            let mut builder = runtime.builder(false)?;
-            if reading != Reading::AsPackaged {
+            self.session(file, false, |builder| {
                 // A student's spinning threads would take the cores from the next step.
-                builder = builder.with_intra_op_spinning(false)?;
-            }
-            Ok(builder.commit_from_memory(file)?)
+                Ok(if is_student {
+                    builder.with_intra_op_spinning(false)?
+                } else {
+                    builder
+                })
+            })
         })?;
-        Ok(Net::new(sessions, package, reading))
+        Ok(Net::new(session, package, reading))
     }
 
-    /// Prepares a user's ONNX file for running.
+    /// Prepares a user's ONNX file for running, with any preprocessing.
     pub fn open_model(&self, file: &[u8]) -> Result<ModelSession, Error> {
-        ModelSession::new(self.sessions(file, |runtime, file| {
+        ModelSession::new(self.shared(file, "model", || self.model_session(file))?, None)
+    }
+
+    /// The same for this model's normalisation only. A GPU then gets the pixels as bytes, if the file allows that.
+    pub fn open_model_for(&self, file: &[u8], model: &Model) -> Result<ModelSession, Error> {
+        let Some(input) = self.keeps_shape.then(|| ImageInput::of_floats(file)).flatten() else {
+            return self.open_model(file);
+        };
+        let normalisation = Normalisation::of(model);
+        let session = self.shared(file, normalisation, || {
+            // An old set of operators may lack one that is needed.
+            let changed = input.taking_pixels(file, normalisation);
+            let opened = changed.and_then(|changed| self.model_session(&changed).ok());
+            opened.map_or_else(|| self.model_session(file), Ok)
+        })?;
+        ModelSession::new(session, Some((input, normalisation)))
+    }
+
+    fn model_session(&self, file: &[u8]) -> Result<Session, Error> {
+        self.session(file, true, |builder| {
             // Spinning threads would take the cores from the codecs, which run between the batches.
-            let builder = runtime.builder(true)?.with_intra_op_spinning(false);
+            let builder = builder.with_intra_op_spinning(false)?;
             // A model could name any file below the working directory as one of its arrays.
-            let builder = builder?.with_config_entry(
+            Ok(builder.with_config_entry(
                 "session.model_external_initializers_file_folder_path",
                 "/dev/null",
-            );
-            Ok(builder?.commit_from_memory(file)?)
-        })?)
+            )?)
+        })
     }
 
-    fn sessions(
+    /// `settings` stands for all that `open` does besides opening the file.
+    fn shared(
         &self,
         file: &[u8],
-        open: impl Fn(&Runtime, &[u8]) -> Result<Session, Error> + Send + Sync + 'static,
-    ) -> Result<Sessions, Error> {
-        let first = open(self, file)?;
+        settings: impl Serialize,
+        open: impl FnOnce() -> Result<Session, Error>,
+    ) -> Result<Arc<Session>, Error> {
         if !self.keeps_shape {
-            return Ok(Sessions::one(first));
+            return open().map(Arc::new);
         }
-        let runtime = self.clone();
-        let file = file.to_vec();
-        Ok(Sessions::for_each_size(
-            first,
-            Box::new(move || open(&runtime, &file)),
-        ))
+        let key = Digest::of_value(&(Digest::of(file), settings, self.searches_algorithms));
+        self.sessions.get_or_open(key, open)
+    }
+
+    fn session(
+        &self,
+        file: &[u8],
+        allows_tf32: bool,
+        configure: impl Fn(SessionBuilder) -> Result<SessionBuilder, Error> + Sync,
+    ) -> Result<Session, Error> {
+        Session::open(&self.devices, self.keeps_shape, |device| {
+            Ok(configure(self.builder(device, allows_tf32)?)?.commit_from_memory(file)?)
+        })
     }
 
     /// A model gets TF32 on a GPU, as it does by default. With fewer digits, our own nets would not give the answers that were measured.
-    fn builder(&self, allows_tf32: bool) -> Result<SessionBuilder, Error> {
-        let builder = Session::builder(&self.environment)?.with_intra_threads(self.threads)?;
-        let Device::Cuda(number) = self.device else {
+    fn builder(&self, device: Device, allows_tf32: bool) -> Result<SessionBuilder, Error> {
+        let builder = ort::session::Session::builder(&self.environment)?.with_intra_threads(self.threads)?;
+        let Device::Cuda(number) = device else {
             return Ok(builder);
         };
         let cuda = CUDA::default()

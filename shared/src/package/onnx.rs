@@ -108,7 +108,7 @@ pub(super) struct Tensor {
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ValueInfo {
     #[prost(string, tag = "1")]
-    name: String,
+    pub(super) name: String,
     #[prost(message, optional, tag = "2")]
     kind: Option<Type>,
 }
@@ -134,9 +134,9 @@ struct Shape {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Dimension {
+pub(super) struct Dimension {
     #[prost(int64, optional, tag = "1")]
-    dim_value: Option<i64>,
+    pub(super) dim_value: Option<i64>,
     #[prost(string, optional, tag = "2")]
     dim_param: Option<String>,
 }
@@ -231,6 +231,15 @@ impl Attribute {
     }
 }
 
+impl Dimension {
+    pub(super) fn fixed(side: i64) -> Dimension {
+        Dimension {
+            dim_value: Some(side),
+            dim_param: None,
+        }
+    }
+}
+
 impl ValueInfo {
     /// Floats whose shape is left to the runtime.
     pub(super) fn of_floats(name: &str) -> ValueInfo {
@@ -250,21 +259,25 @@ impl ValueInfo {
             dim_value: None,
             dim_param: Some("images".into()),
         };
-        let sides = sides.iter().map(|&side| Dimension {
-            dim_value: Some(side),
-            dim_param: None,
-        });
-        let shape = Shape {
-            dim: std::iter::once(images).chain(sides).collect(),
-        };
+        let sides = sides.iter().copied().map(Dimension::fixed);
+        ValueInfo::of(name, elem_type, std::iter::once(images).chain(sides).collect())
+    }
+
+    pub(super) fn of(name: &str, elem_type: i32, dim: Vec<Dimension>) -> ValueInfo {
         ValueInfo {
             name: name.into(),
             kind: Some(Type {
                 tensor_type: Some(TensorType {
                     elem_type,
-                    shape: Some(shape),
+                    shape: Some(Shape { dim }),
                 }),
             }),
         }
+    }
+
+    /// The type of its elements, and its dimensions; `None` unless it is a tensor with a shape.
+    pub(super) fn tensor(&self) -> Option<(i32, &[Dimension])> {
+        let tensor = self.kind.as_ref()?.tensor_type.as_ref()?;
+        Some((tensor.elem_type, &tensor.shape.as_ref()?.dim))
     }
 }

@@ -1,8 +1,10 @@
 //! The rounds in which a source becomes a table of answers. The planner chooses each, and workers report what they have found.
 
 mod audit;
+mod usage;
 
 pub use audit::{AuditCounts, Tally};
+pub use usage::{LeftOut, Usage};
 
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
@@ -142,6 +144,9 @@ pub struct Findings {
     /// What the students of a package would have changed.
     #[serde(skip_serializing_if = "AuditCounts::is_empty")]
     pub audit: AuditCounts,
+    /// For the summary of the run. A [`Round`] does not keep it.
+    #[serde(skip_serializing_if = "Usage::is_empty")]
+    pub usage: Usage,
 }
 
 /// The time for some images.
@@ -237,6 +242,7 @@ impl Findings {
         self.lessons.extend(more.lessons);
         self.students.extend(more.students);
         self.audit.add(more.audit);
+        self.usage.add(more.usage);
     }
 }
 

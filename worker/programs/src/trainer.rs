@@ -77,7 +77,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             answer(&package::write(&args)?)
         }
         Verb::ExportModel(args) => answer(&package::export(&args)?),
-        Verb::RunTrainerTasks => runner::local::run::<Context>(cli.device, |wanted| {
+        Verb::RunTrainerTasks => runner::local::run::<Context>(cli.device, Vec::new(), |wanted| {
             device::load_and_try(wanted)?;
             Ok(uses_gpu().into())
         }),

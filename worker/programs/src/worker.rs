@@ -119,7 +119,11 @@ enum Verb {
     },
     /// Run the tasks that arrive on stdin; started by `imgcalc predict`.
     #[command(hide = true)]
-    RunTasks,
+    RunTasks {
+        /// The number of a GPU for the models [default: all].
+        #[arg(long)]
+        gpu: Vec<u8>,
+    },
     /// Run a tiny model on each GPU; started by `imgcalc doctor` and `imgcalc find`.
     #[command(hide = true)]
     TryGpus,
@@ -173,7 +177,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             let options = args.set_up(cli.device, hardware::choose)?;
             ignore_closed_pipe(runner::run::<stages::Context>(options)).context("cannot write to the agent")
         }
-        Some(Verb::RunTasks) => runner::local::run::<stages::Context>(cli.device, |device| {
+        Some(Verb::RunTasks { gpu }) => runner::local::run::<stages::Context>(cli.device, gpu, |device| {
             Ok(hardware::choose(device)?.map_or(0, |cuda| cuda.driver.gpus.len()))
         }),
         Some(Verb::TryGpus) => {

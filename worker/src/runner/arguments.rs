@@ -82,7 +82,7 @@ impl RunnerArgs {
 #[derive(Clone, Copy, Debug, Args)]
 pub struct DevicesArgs {
     /// Number of devices that a training uses in parallel; each computes part of every batch. On a machine without a
-    /// GPU, each is a process with its own threads. All other tasks use one device.
+    /// GPU, each is a process with its own threads. A prediction uses all these GPUs too, and other tasks one device.
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=64))]
     pub devices: u16,

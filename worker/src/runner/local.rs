@@ -6,10 +6,11 @@
 use super::inbox::Ending;
 use super::protocol::{self, BadLine, Event};
 use super::{Reporter, guarded, panic_failure};
+use crate::gpus::VISIBLE;
 use crate::hardware::{self, Device};
 use crate::stages::jobs::{JobContext, JobTask};
 use crate::stages::predict::Resources;
-use anyhow::Context;
+use anyhow::{Context, bail};
 use imgcalc_data::local_files::ignore_closed_pipe;
 use imgcalc_shared::task::Task;
 use rustix::process::{Signal, set_parent_process_death_signal};
@@ -18,9 +19,10 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::{io, thread};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// `choose` makes the process compute on a device, and returns the number of its GPUs.
+/// `choose` makes the process compute on a device, and returns the number of its GPUs. Models use those in `gpus`, or all if that is empty.
 pub fn run<S: super::Stages>(
     device: Device,
+    mut gpus: Vec<u8>,
     choose: impl FnOnce(Device) -> anyhow::Result<usize>,
 ) -> anyhow::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
@@ -29,9 +31,19 @@ pub fn run<S: super::Stages>(
     if device == Device::Cuda {
         crate::onnx_runtime::require_gpu();
     }
+    let count = choose(device)?;
+    if let Some(number) = gpus.iter().find(|number| usize::from(**number) >= count) {
+        bail!(
+            "--device names cuda:{number}, but the driver offers only {count} GPUs, which are numbered from 0; check {VISIBLE}"
+        );
+    }
+    if gpus.is_empty() {
+        gpus.extend((0..=u8::MAX).take(count));
+    }
+    crate::onnx_runtime::set_gpus(gpus.clone());
     let resources = Resources {
         threads: hardware::cores(),
-        gpus: choose(device)?,
+        gpus: gpus.len(),
         learn: S::LEARN,
     };
     let mut observer = Reporter { ending };

@@ -111,8 +111,6 @@ impl Opened {
             PredictionStep::Learn { turn, course: place } => {
                 let learn = resources.learn.ok_or_else(not_a_trainer)?;
                 if let Some(course) = &run.course(turn, place)? {
-                    // The training needs the GPU's memory.
-                    self.predictors.take_if(|predictors| predictors.pace.gpus > 0);
                     meter.count_gpus(resources.gpus.min(1));
                     let training = Training {
                         base: run.base(),

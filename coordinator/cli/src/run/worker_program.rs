@@ -11,6 +11,9 @@ use std::process::Stdio;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
+/// The environment variable with the default of `--device`.
+pub(crate) const DEVICE: &str = "IMGCALC_DEVICE";
+
 /// Runs a subcommand of `imgcalc-worker` on a file and returns its JSON output. Its stderr is shown as it
 /// arrives. If it fails, this program exits with the same status. SIGINT and SIGTERM stop both programs.
 pub(crate) fn ask<T: DeserializeOwned>(
@@ -35,12 +38,15 @@ pub(crate) fn ask_with<T: DeserializeOwned>(
         let (mut interrupt, mut terminate) =
             (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let program = imgcalc_cluster::find_program()?;
+        // Only `imgcalc predict` takes a list of GPUs.
+        let lists_gpus = std::env::var(DEVICE).is_ok_and(|device| device.starts_with("cuda:"));
         let child = Command::new(&program)
             .arg(verb)
             .args(options)
             .arg("--")
             .arg(file)
             .envs(imgcalc_program::KEEP_MEMORY)
+            .envs(lists_gpus.then_some((DEVICE, "cuda")))
             // As in a worker's tasks. On a busy machine, threads that spin make small steps many times slower.
             .env("OMP_WAIT_POLICY", "PASSIVE")
             .stdin(Stdio::null())

@@ -1,12 +1,13 @@
 //! A package inside this process. `predictor.py` checks the arguments, and opens it again in each new process.
 
+use std::ffi::CString;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use imgcalc_infer::steps::{self, Steps};
 use imgcalc_infer::{Error, Input, Predictor, Runtime};
-use pyo3::exceptions::{PyException, PyImportError, PyRuntimeError};
+use pyo3::exceptions::{PyException, PyImportError, PyRuntimeError, PyRuntimeWarning};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyDict, PyIterator};
@@ -71,6 +72,8 @@ impl PyPredictor {
         py: Python<'py>,
         images: Bound<'py, PyIterator>,
     ) -> PyResult<Vec<Bound<'py, PyDict>>> {
+        let halved_batch = || py.detach(|| self.predictor.last_net().devices().halved_batch);
+        let halved_before = halved_batch();
         let mut job = self.predictor.job();
         let mut answers = Vec::new();
         let mut inputs = Vec::new();
@@ -92,6 +95,12 @@ impl PyPredictor {
             job.add(inputs);
             job.finish()
         });
+        if let Some(images) = halved_batch().filter(|images| Some(*images) != halved_before) {
+            let message = CString::new(format!(
+                "the device is short of memory, so batches are halved to {images}"
+            ))?;
+            PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), &message, 2)?;
+        }
         for (fields, result) in answers.iter().filter(|fields| fields.is_empty()).zip(results) {
             match result {
                 Ok(answered) => answer::fill(fields, &answered, self.predictor.package())?,

@@ -25,12 +25,13 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use crashes::Caution;
 use imgcalc_codec::sealed::checksum;
-use imgcalc_shared::predict::{Course, Findings, Stage};
+use imgcalc_shared::predict::{Course, Findings, Stage, Usage};
 use imgcalc_shared::task::{Failure, FailureClass, Portion, PredictionOutcome};
 use rayon::prelude::*;
 use std::num::NonZeroU16;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 use window::Window;
 
 /// The number of requests to a store that are under way for each lane, and the least and the most for all.
@@ -64,6 +65,16 @@ pub type Fetch<'a> = &'a dyn Fn(Vec<&mut Loaded>) -> anyhow::Result<()>;
 pub trait Lane: Send {
     /// A first estimate of the elapsed time for one image.
     fn image_seconds(&self) -> f64;
+
+    /// The images in a full batch of the last net, if that runs on a GPU.
+    fn gpu_batch(&self) -> Option<usize> {
+        None
+    }
+
+    /// Its devices, and its time in nets since the last call. It is called on the lane's thread.
+    fn usage(&self) -> Usage {
+        Usage::default()
+    }
 
     /// One reply for each image, or `None` to leave it open. `is_first` holds for the first batch of the round.
     fn answer(
@@ -172,13 +183,14 @@ impl Run {
             let mut caution = attempt.starts_at(next)?;
             loop {
                 let seconds = lanes.first().map_or(0.0, |lane| lane.image_seconds());
+                let gpu_batch = lanes.first().and_then(|lane| lane.gpu_batch());
                 let pipeline = Pipeline {
                     run: self,
                     drawn,
                     files,
                     stamper: Stamper::new(&self.request.source),
                     caution: std::mem::take(&mut caution),
-                    window: Window::new(lanes.len().max(1), images, seconds, plan.stage()),
+                    window: Window::new(lanes.len().max(1), images, seconds, gpu_batch, plan.stage()),
                     fetchers: OnceLock::new(),
                 };
                 match pipeline.run(&units, &mut lanes, watcher) {
@@ -237,9 +249,11 @@ impl Pipeline<'_> {
                 let batches = batches.clone();
                 let to_saver = to_saver.clone();
                 scope.spawn(move || {
+                    let mut idle_since = Instant::now();
                     for batch in batches.into_iter().take_while(|_| !self.window.is_closed()) {
                         let lane = lane.as_mut().map(|lane| &mut ***lane as &mut dyn Lane);
-                        let _ = to_saver.send(without_panic(|| self.answer_batch(batch, lane)));
+                        let _ = to_saver.send(without_panic(|| self.answer_batch(batch, lane, idle_since)));
+                        idle_since = Instant::now();
                     }
                 });
             }

@@ -9,6 +9,7 @@ use super::stored::StoredList;
 use super::write::NAMED_MAX;
 use crate::pass::listing::{Item, WITNESSES};
 use imgcalc_shared::digest::Digest;
+use imgcalc_shared::predict::Usage;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -129,6 +130,8 @@ pub(super) struct RunFacts {
     pub(super) census_seconds: f64,
     pub(super) bytes_read: u64,
     pub(super) from_columns: u64,
+    #[serde(default)]
+    pub(super) usage: Usage,
     pub(super) has_damage: bool,
     pub(super) warnings: BTreeSet<String>,
     /// The keys of files with another model's answers, which are left alone.

@@ -26,6 +26,14 @@ impl Run {
                 Some(before) => self.snapshot_after(before)?,
             };
             let mut headers = self.find_files(&mut snapshot, usize::MAX)?;
+            // The files that the first turn finds are of earlier runs.
+            for note in headers
+                .values()
+                .filter_map(|header| header.note.as_ref())
+                .filter(|_| turn > 0)
+            {
+                snapshot.facts.usage.add(note.findings.usage.clone());
+            }
             if let Some(plan) = snapshot.history.pending.take() {
                 if turn == 0 && self.can_continue(&plan, &snapshot)? {
                     snapshot.history.pending = Some(plan);
@@ -254,6 +262,7 @@ impl Run {
             is_whole &= progress.is_done;
             findings.add(progress.findings);
         }
+        findings.usage = Default::default();
         if is_of_this_run {
             facts.bytes_read += findings.bytes_read;
             facts.from_columns += findings.from_columns;

@@ -12,7 +12,7 @@ use crate::observer::{Observer, Step};
 use crate::{Base, pass};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::predict::Round;
+use imgcalc_shared::predict::{Round, Usage};
 use imgcalc_shared::task::{Portion, PredictionOutcome};
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,8 @@ pub struct TableSummary {
     /// Of images and columns, and of the answers that were taken over from another table.
     pub bytes_read: u64,
     pub from_columns: u64,
+    #[serde(default)]
+    pub usage: Usage,
     /// Whether the images that were answered under this run's limits are no longer the same, wherever they lie.
     pub has_lost_rows: bool,
     pub warnings: Vec<String>,
@@ -298,6 +300,7 @@ impl Run {
             passed_over: (passed_over.0, passed_over.1),
             bytes_read: facts.bytes_read,
             from_columns: facts.from_columns,
+            usage: facts.usage.clone(),
             has_lost_rows: self.has_lost_rows(snapshot, final_catalog),
             warnings,
             rounds: history

@@ -2,8 +2,8 @@
 //!
 //! Readers ask before they allocate, with an estimate. Images are not counted: only a few are decoded at a time.
 
+use crate::memory;
 use anyhow::bail;
-use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -37,7 +37,7 @@ impl Budget {
 
     pub(crate) fn memory_left(&self) -> u64 {
         self.memory_of_source()
-            .min(memory_of_machine())
+            .min(memory::allowed())
             .saturating_sub(self.memory_used())
     }
 
@@ -53,14 +53,14 @@ impl Budget {
     /// For memory that the file `name` needs only briefly.
     pub(crate) fn check_memory(&self, name: &str, bytes: u64) -> anyhow::Result<()> {
         if bytes > self.memory_left() {
-            let limit = if self.memory_of_source() <= memory_of_machine() {
+            let limit = if self.memory_of_source() <= memory::allowed() {
                 format!(
                     "{MEMORY_MIB} MiB plus {MEMORY_GROWTH} times the size of the source; if you trust the file, unpack it yourself"
                 )
             } else {
                 format!(
                     "{} MiB on this machine; import a part of the source, and append the rest",
-                    memory_of_machine() >> 20
+                    memory::allowed() >> 20
                 )
             };
             let _ = self.refusal.set(format!(
@@ -105,29 +105,4 @@ impl Budget {
             .saturating_mul(MEMORY_GROWTH)
             .saturating_add(MEMORY_MIB << 20)
     }
-}
-
-/// Three quarters of the machine's or the container's memory, and at most half of the address space that `ulimit -v` allows.
-fn memory_of_machine() -> u64 {
-    static BYTES: OnceLock<u64> = OnceLock::new();
-    let after = |file: &Path, start: &str| {
-        let text = std::fs::read_to_string(file).ok()?;
-        let rest = text.lines().find_map(|line| line.strip_prefix(start))?;
-        rest.split_whitespace().next().map(String::from)
-    };
-    let number = |file: &Path, start: &str| after(file, start)?.parse::<u64>().ok();
-    *BYTES.get_or_init(|| {
-        let group = after("/proc/self/cgroup".as_ref(), "0::/").unwrap_or_default();
-        let limit_of = |group: &Path| number(&Path::new("/sys/fs/cgroup").join(group).join("memory.max"), "");
-        let installed = number("/proc/meminfo".as_ref(), "MemTotal:").map(|kib| kib << 10);
-        let real = Path::new(&group)
-            .ancestors()
-            .filter_map(limit_of)
-            .chain(installed);
-        let addressable = number("/proc/self/limits".as_ref(), "Max address space").map(|bytes| bytes / 2);
-        real.map(|bytes| bytes / 4 * 3)
-            .chain(addressable)
-            .min()
-            .unwrap_or(u64::MAX)
-    })
 }

@@ -4,7 +4,7 @@ use imgcalc_codec::Picture;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 
-use super::{Array, ModelSession};
+use super::{Array, ModelSession, input_values};
 use crate::Error;
 use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES};
 
@@ -26,7 +26,7 @@ impl ModelSession {
     pub(crate) fn use_for_tables(&mut self, model: &Model) {
         self.is_for_tables = true;
         // Few pictures would have the same size, so most would run twice in order not to be alone.
-        if !model.resize.frame.is_fixed() && !self.sessions.keep_shapes() {
+        if !model.resize.frame.is_fixed() && !self.session.has_gpu_batches {
             self.batch_values = 0;
         }
     }
@@ -36,17 +36,28 @@ impl ModelSession {
         if let Some(images) = self.fixed_batch() {
             return Batches::Fixed(images);
         }
-        let Size { height, width } = model.padded.unwrap_or(size);
-        let values = height as usize * width as usize * usize::from(model.channels);
+        let values = input_values(model, size);
         let largest = 1 << (self.batch_values / values.max(1)).clamp(1, BATCH_MAX).ilog2();
         if largest > 1 && self.takes_batches.is_none() {
             self.takes_batches = Some(self.answers_batches_alike(model, size, largest).unwrap_or(false));
         }
-        match self.takes_batches {
+        let batches = match self.takes_batches {
             None | Some(false) => Batches::Free(1),
-            Some(true) if self.sessions.keep_shapes() => Batches::Stepped(largest),
-            Some(true) => Batches::Free(largest),
-        }
+            Some(true) if !self.session.has_gpu_batches => Batches::Free(largest),
+            Some(true) if self.is_for_tables && model.resize.frame.is_fixed() => Batches::Full(largest),
+            Some(true) => Batches::Stepped(largest),
+        };
+        self.session.fitting(batches, values)
+    }
+
+    /// Lets all GPUs plan each of these batches. Returns false if none can run one of them.
+    pub(crate) fn warm_up(&self, model: &Model, size: Size, batches: Batches) -> bool {
+        let picture = stripes(size, model.channels, 3);
+        batches.sizes().all(|images| {
+            let request = self.request(model, size, images, batches);
+            self.session
+                .warm_up(request, |batch| self.inputs(model, &[&picture], batch))
+        })
     }
 
     /// The places of the pictures in each batch, in the order in which they run.
@@ -62,10 +73,22 @@ impl ModelSession {
 
     /// Many files claim to take any number of images, but were traced for one. They then fail, mix the images up, or leave the later
     /// ones empty. So two pictures with different outputs must get those in every place of a batch.
-    fn answers_batches_alike(&mut self, model: &Model, size: Size, images: usize) -> Result<bool, Error> {
-        let tolerance = TOLERANCES[usize::from(self.sessions.keep_shapes())];
+    fn answers_batches_alike(&self, model: &Model, size: Size, largest: usize) -> Result<bool, Error> {
+        // This also shows how many images fit.
+        let is_refused = self.session.has_gpu_batches && !self.warm_up(model, size, Batches::Full(largest));
+        let fitting = self
+            .session
+            .fitting(Batches::Full(largest), input_values(model, size));
+        let images = fitting.largest();
+        if is_refused || images == 1 {
+            return Ok(false);
+        }
+        let tolerance = TOLERANCES[usize::from(self.session.has_gpu_batches)];
         let [first, second] = [3, 11].map(|period| stripes(size, model.channels, period));
-        let alone = [self.run(model, &[&first], 1)?, self.run(model, &[&second], 1)?];
+        let alone = [
+            self.run_whole(model, &[&first], 1)?,
+            self.run_whole(model, &[&second], 1)?,
+        ];
         let is_at = |batch: &[Array], place: usize, single: &[Array]| {
             batch.len() == single.len()
                 && batch
@@ -77,7 +100,7 @@ impl ModelSession {
             return Ok(false);
         }
         for (shift, order) in [[&first, &second], [&second, &first]].into_iter().enumerate() {
-            let batch = self.run(model, &order, images)?;
+            let batch = self.run_whole(model, &order, images)?;
             let counts_images = batch.iter().all(|array| array.shape.first() == Some(&images));
             if !counts_images || !(0..images).all(|place| is_at(&batch, place, &alone[(place + shift) % 2])) {
                 return Ok(false);

@@ -50,11 +50,32 @@ fn batches_for_a_gpu_have_a_few_sizes_and_change_no_answer() {
     let planes: Vec<i16> = (0..35).flat_map(|level| vec![level; values]).collect();
     let mut exact = cpu.open(&student(1, 1.0 / 128.0)).unwrap();
     let mut padded = gpu.open(&student(1, 1.0 / 128.0)).unwrap();
-    assert_eq!(padded.filled(&planes[..3 * values]).len(), 4 * values);
+    assert_eq!(padded.batches.padded(3), 4);
     assert_eq!(padded.predict(&planes).unwrap(), exact.predict(&planes).unwrap());
     let [mut exact, mut padded] =
         [cpu, gpu].map(|runtime| runtime.open_student(&student(1, 1.0 / 128.0), &model).unwrap());
     assert_eq!(padded.predict(&planes).unwrap(), exact.predict(&planes).unwrap());
+}
+
+#[test]
+fn clones_of_a_predictor_answer_at_the_same_time_as_it_does_alone() {
+    let [cpu, gpu] = runtimes();
+    let inputs = || (100..160).map(|level| Input::File(png(level).into()));
+    let answers =
+        |predictor: &Predictor| Vec::from_iter(predictor.predict(inputs()).into_iter().map(Result::unwrap));
+    for (runtime, batches) in [(cpu, Batches::Free(32)), (gpu, Batches::Full(32))] {
+        let mut steps = Steps::open(&runtime, &file(&described(Kind::Classifier, false), 1.0), 0.0).unwrap();
+        steps.last = steps.last.for_tables();
+        assert_eq!(steps.last.batches, batches);
+        let predictor = Predictor::new(steps, 1).unwrap();
+        predictor.warm_up();
+        let expected = answers(&predictor);
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| assert_eq!(answers(&predictor.clone()), expected));
+            }
+        });
+    }
 }
 
 #[test]

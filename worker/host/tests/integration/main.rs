@@ -7,6 +7,7 @@ mod incremental;
 mod load;
 mod pages;
 mod pictures;
+mod pixels;
 mod predictor;
 mod protocol;
 mod refusals;

@@ -68,7 +68,7 @@ impl Loaded {
             manifest,
             model: model.clone(),
             gallery,
-            session: runtime.open_model(&nets::load_model(base, &model.digest)?)?,
+            session: runtime.open_model_for(&nets::load_model(base, &model.digest)?, model)?,
             runtime,
             students: BTreeMap::new(),
             variants: BTreeMap::new(),

@@ -261,7 +261,7 @@ fn variant<'a>(
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(place) => {
             let file = variants::file(&loaded.base, model, last)?;
-            place.insert(loaded.runtime.open_model(&file)?)
+            place.insert(loaded.runtime.open_model_for(&file, model)?)
         }
     })
 }

@@ -56,7 +56,7 @@ pub(super) fn make(
         let tried = lighter.and_then(|file| {
             loaded
                 .runtime
-                .open_model(&file)?
+                .open_model_for(&file, model)?
                 .predict(model, &[&first.input])?;
             Ok(file)
         });

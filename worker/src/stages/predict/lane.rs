@@ -10,7 +10,7 @@ use imgcalc_data::predict::{Fetch, Lane, Loaded, Reply, RoundFacts};
 use imgcalc_infer::steps::Step;
 use imgcalc_infer::{Answered, Caller, Details, Error, Input, InputError, Prediction, Predictor, Route};
 use imgcalc_shared::model::AUDIT_SHARE;
-use imgcalc_shared::predict::{Findings, Spent, Stage};
+use imgcalc_shared::predict::{Findings, Spent, Stage, Usage};
 use imgcalc_shared::task::Failure;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -65,6 +65,14 @@ pub(super) fn open_all(
 impl Lane for RoundLane {
     fn image_seconds(&self) -> f64 {
         self.predictors.image_seconds
+    }
+
+    fn gpu_batch(&self) -> Option<usize> {
+        self.predictors.gpu_batch()
+    }
+
+    fn usage(&self) -> Usage {
+        self.predictors.usage()
     }
 
     fn answer(&mut self, images: &mut [Loaded], is_first: bool, fetch: Fetch) -> anyhow::Result<Replies> {

@@ -1,18 +1,21 @@
 //! `imgcalc predict`: one row with a model's answer for each image of a source.
 
 mod child;
+mod device;
 mod identity;
 mod local;
 mod nets;
 mod prepare;
 mod signals;
 mod summary;
+mod usage;
 
 use crate::run::job::{JobArgs, JobFailed, JobSite};
 use crate::run::model::ModelArgs;
 use crate::run::protect::ProtectArgs;
 use crate::show::output::{Exit, Output};
 use anyhow::{Context, ensure};
+use device::Device;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{grouped, parse_share, parse_size};
 use imgcalc_coordinator::view::JobView;
@@ -65,6 +68,11 @@ pub(crate) struct Args {
     /// The name of their dataset, if there are several.
     #[arg(long)]
     name: Option<String>,
+    /// Where the nets run: auto, cpu, cuda, or some GPUs, such as cuda:0,3 [default: IMGCALC_DEVICE, or auto].
+    ///
+    /// `auto` takes all usable GPUs, or else the CPU. With `cuda`, it is an error if no GPU can be used.
+    #[arg(long)]
+    device: Option<Device>,
     /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
     #[arg(long, value_name = "FILE")]
     pools: Option<PathBuf>,
@@ -94,6 +102,7 @@ pub(crate) async fn run(
         "--labels gives the ids of COCO results, so --out must end in .json"
     );
     let site = JobSite::of(&arguments.job, arguments.pools.as_deref(), &target()?)?;
+    let device = Device::of(arguments.device.as_ref(), site.is_some())?;
     let is_on_group = site.is_some() && arguments.pools.is_none();
     let signals = Signals::listen()?;
     let (prepared, _lock) = block_in_place(|| Prepared::of(&arguments, &place, is_on_group))?;
@@ -104,7 +113,7 @@ pub(crate) async fn run(
         Duration::MAX
     });
     let ended = match &site {
-        None => local::run(prediction, &signals).await,
+        None => local::run(prediction, &device, &signals).await,
         Some(site) => match site
             .run(prediction.clone(), &prepared.places, arguments.output)
             .await

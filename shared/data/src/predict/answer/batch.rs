@@ -9,7 +9,8 @@ use anyhow::ensure;
 use crossbeam_channel::{Receiver, Sender};
 use imgcalc_shared::predict::{Findings, Stage};
 use rayon::prelude::*;
-use std::time::Instant;
+use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 /// The place of a batch in its task.
 #[derive(Clone, Copy, Default)]
@@ -152,7 +153,10 @@ impl Pipeline<'_> {
         &self,
         batch: Batch,
         lane: Option<&mut dyn Lane>,
+        idle_since: Instant,
     ) -> anyhow::Result<AnsweredBatch> {
+        let starved = self.window.starved_for(idle_since);
+        let received_at = Instant::now();
         let Batch {
             ticket,
             parts,
@@ -181,6 +185,7 @@ impl Pipeline<'_> {
             }
         }
         let mut findings = Findings::default();
+        let waited = starved + received_at.elapsed();
         if let Some(lane) = lane.filter(|_| !images.is_empty()) {
             let start = Instant::now();
             let replies = self.ask(
@@ -190,6 +195,10 @@ impl Pipeline<'_> {
                 &mut findings,
             )?;
             self.window.note_time(images.len(), start.elapsed().as_secs_f64());
+            let usage = &mut findings.usage;
+            usage.add(lane.usage());
+            usage.decoding = start.elapsed().saturating_sub(usage.reading + usage.nets);
+            usage.reading += waited;
             ensure!(replies.len() == images.len(), "a lane has left images out");
             for ((image, content), reply) in images.into_iter().zip(contents).zip(replies) {
                 add(image, content, reply.map(row_of));
@@ -211,7 +220,16 @@ impl Pipeline<'_> {
         is_first: bool,
         findings: &mut Findings,
     ) -> anyhow::Result<Vec<Option<Reply>>> {
-        match without_panic(|| lane.answer(images, is_first, &|images| self.fetch(images))) {
+        let fetching = Cell::new(Duration::ZERO);
+        let answered = without_panic(|| {
+            lane.answer(images, is_first, &|images| {
+                let start = Instant::now();
+                self.fetch(images)
+                    .inspect(|()| fetching.update(|time| time + start.elapsed()))
+            })
+        });
+        findings.usage.reading += fetching.get();
+        match answered {
             Ok((replies, found)) => {
                 findings.add(found);
                 Ok(replies)

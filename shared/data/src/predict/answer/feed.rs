@@ -2,7 +2,6 @@
 
 use super::batch::{Batch, Read, Ticket};
 use super::crashes::{Caution, REASON};
-use super::window::BATCH_BYTES;
 use super::{Loaded, Pipeline};
 use crate::pass::listing::Item;
 use crate::predict::columns;
@@ -251,7 +250,10 @@ impl Feeder<'_> {
         let end = self.ticket.position + self.images.len() as u64;
         if self.singles > 0
             || end.is_multiple_of(self.batch_images as u64)
-            || self.ticket.bytes >= BATCH_BYTES
+            || self
+                .pipeline
+                .window
+                .is_too_heavy(self.images.len(), self.ticket.bytes)
             || self.filling_since.elapsed() > FILLING_MAX
         {
             self.send(Vec::new(), 0)?;

@@ -1,6 +1,8 @@
 //! A worker process that runs nets for this command. It reads a task from each line, and writes its events as lines of JSON.
 
+use super::device::Device;
 use super::signals::Signals;
+use crate::run::worker_program::DEVICE;
 use crate::show::output::Exit;
 use anyhow::{Context, bail};
 use imgcalc_shared::attempt::Progress;
@@ -18,6 +20,8 @@ use tokio::time::timeout;
 const TIME_TO_END: Duration = Duration::from_secs(5);
 /// The exit status of a Rust program that has panicked.
 const PANICKED: i32 = 101;
+/// The environment variable that lists the GPUs of a process.
+const VISIBLE: &str = "CUDA_VISIBLE_DEVICES";
 
 pub(super) struct WorkerProcess {
     program: PathBuf,
@@ -40,19 +44,32 @@ enum Event {
 }
 
 impl WorkerProcess {
-    pub(super) fn for_answers() -> anyhow::Result<WorkerProcess> {
-        WorkerProcess::start("run-tasks")
+    pub(super) fn for_answers(device: &Device) -> anyhow::Result<WorkerProcess> {
+        let gpus = device.gpus().into_iter().map(|number| format!("--gpu={number}"));
+        WorkerProcess::start(device, |command| command.arg("run-tasks").args(gpus))
     }
 
-    pub(super) fn for_training() -> anyhow::Result<WorkerProcess> {
-        WorkerProcess::start("run-trainer-tasks")
+    pub(super) fn for_training(device: &Device) -> anyhow::Result<WorkerProcess> {
+        // A training takes the first GPU that it sees.
+        let first = device.gpus().first().map(|&number| match std::env::var(VISIBLE) {
+            Ok(visible) => visible.split(',').nth(number.into()).unwrap_or_default().into(),
+            Err(_) => number.to_string(),
+        });
+        WorkerProcess::start(device, |command| {
+            command
+                .arg("run-trainer-tasks")
+                .envs(first.map(|gpu| (VISIBLE, gpu)))
+        })
     }
 
     /// The process is killed when the calling thread ends.
-    fn start(subcommand: &str) -> anyhow::Result<WorkerProcess> {
+    fn start(
+        device: &Device,
+        set_up: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> anyhow::Result<WorkerProcess> {
         let program = imgcalc_cluster::find_program()?;
-        let mut child = Command::new(&program)
-            .arg(subcommand)
+        let mut child = set_up(&mut Command::new(&program))
+            .env(DEVICE, device.kind())
             .envs(imgcalc_program::KEEP_MEMORY)
             .env("OMP_WAIT_POLICY", "PASSIVE")
             .env("RUST_LOG", std::env::var("RUST_LOG").unwrap_or("warn".into()))

@@ -1,6 +1,7 @@
 //! Follows the plan of a prediction on this machine, without a coordinator. Nets run in child processes, and all else in this one.
 
 use super::child::{Crash, WorkerProcess};
+use super::device::Device;
 use super::signals::Signals;
 use crate::show::image_progress::Display;
 use crate::show::output::Exit;
@@ -26,6 +27,7 @@ const CRASHES_MAX: u32 = 300;
 
 struct LocalRun<'a> {
     run: Run,
+    device: &'a Device,
     signals: &'a Signals,
     /// It keeps its nets between rounds.
     worker: Option<WorkerProcess>,
@@ -41,10 +43,15 @@ struct StepObserver<'a> {
     signals: &'a Signals,
 }
 
-pub(super) async fn run(prediction: &Prediction, signals: &Signals) -> anyhow::Result<Published> {
+pub(super) async fn run(
+    prediction: &Prediction,
+    device: &Device,
+    signals: &Signals,
+) -> anyhow::Result<Published> {
     let mut local = LocalRun {
         counted_seconds: cpu_seconds(),
         run: block_in_place(|| Run::open(&prediction.run))?,
+        device,
         signals,
         worker: None,
         activity: Activity::Answer,
@@ -100,17 +107,14 @@ impl LocalRun<'_> {
         let [task @ Task::Prediction(first), ..] = tasks else {
             bail!("the plan has no next step");
         };
-        // These steps need the memory of the nets.
-        if matches!(
-            first.step,
-            PredictionStep::Learn { .. } | PredictionStep::Write { .. }
-        ) {
+        // This step needs the memory of the nets.
+        if matches!(first.step, PredictionStep::Write { .. }) {
             self.end_worker().await;
         }
         let outcome = match &first.step {
             PredictionStep::Learn { .. } => {
                 note!("{}", Activity::Learn.in_words());
-                return try_join_all(tasks.iter().map(|task| train(task, self.signals))).await;
+                return try_join_all(tasks.iter().map(|task| train(task, self.device, self.signals))).await;
             }
             PredictionStep::Answer { .. } => self.answer(task).await?,
             step => block_in_place(|| self.without_nets(step))?,
@@ -156,7 +160,10 @@ impl LocalRun<'_> {
         let mut rows = 0;
         let mut crashes: u32 = 0;
         loop {
-            let mut worker = self.worker.take().map_or_else(WorkerProcess::for_answers, Ok)?;
+            let mut worker = self
+                .worker
+                .take()
+                .map_or_else(|| WorkerProcess::for_answers(self.device), Ok)?;
             let show = |progress: attempt::Progress| {
                 if progress.step > rows {
                     rows = progress.step;
@@ -196,8 +203,8 @@ impl LocalRun<'_> {
     }
 }
 
-async fn train(task: &Task, signals: &Signals) -> anyhow::Result<Option<Outcome>> {
-    let mut trainer = WorkerProcess::for_training()?;
+async fn train(task: &Task, device: &Device, signals: &Signals) -> anyhow::Result<Option<Outcome>> {
+    let mut trainer = WorkerProcess::for_training(device)?;
     let outcome = trainer.run(task, signals, |_| {}).await;
     trainer.end().await;
     match outcome {

@@ -1,6 +1,7 @@
 //! Says what a table holds, and what `--faster` has proved and gained.
 
 use super::nets::Answerer;
+use super::usage::UsageSummary;
 use crate::show::{lead, output};
 use anyhow::bail;
 use imgcalc_client::lead::classes;
@@ -41,6 +42,8 @@ pub(super) struct Summary {
     /// By the rounds that this run has ended.
     bytes_read: u64,
     from_columns: u64,
+    #[serde(flatten)]
+    usage: UsageSummary,
     /// `None` unless it is a package with students.
     audit: Option<Audit>,
     /// `None` without `--faster`.
@@ -126,6 +129,7 @@ impl Summary {
             passed_example,
             bytes_read: table.bytes_read,
             from_columns: table.from_columns,
+            usage: UsageSummary::of(&table.usage),
             audit: answerer.package.students.as_ref().map(|students| Audit {
                 images: audited().map(|tally| tally.images).sum(),
                 changed: audited().map(|tally| tally.changed).sum(),
@@ -229,6 +233,7 @@ impl Summary {
                 format!("{}{columns}", units::bytes(self.bytes_read as f64)),
             )
         }));
+        facts.extend(self.usage.facts());
         let sentences = self
             .audit
             .iter()
