@@ -160,6 +160,7 @@ impl Build {
                     .is_some_and(|search| !search.space.can_share_weights()),
             ),
             Release::V0_5.when(self.budget.is_some()),
+            Release::V0_5.when(self.width.is_some_and(|width| width.rules.is_some())),
             Release::V0_5.when(self.embedding.as_ref().is_some_and(|search| search.with_chain)),
             Release::V0_4.when(self.table.is_some() || self.is_pinned),
             Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),

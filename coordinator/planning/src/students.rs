@@ -321,6 +321,14 @@ impl Student {
         matches!(self.net, Net::Plain { .. })
     }
 
+    /// Orders small nets by their operations, which grow with the square of this.
+    pub(crate) fn rough_cost(&self) -> u32 {
+        let Net::Plain { width } = self.net else {
+            return u32::MAX;
+        };
+        u32::from(width) * u32::from(self.keep)
+    }
+
     /// Its learning rate in [`LEGS`].
     pub(crate) fn leg_rate(&self) -> f64 {
         match self.net {

@@ -1,29 +1,35 @@
 //! Keeps the students that an earlier release has trained.
 
 use super::Build;
+use imgcalc_shared::release::Release;
 
 impl Build {
     /// Further labels or other limits make a new build, but must not train a search's students again. So if an
-    /// earlier release has begun this search under the same name, the build follows its rules, unless it needs a batch size.
-    pub fn keep_students_of<'a>(&mut self, mut stored: impl Iterator<Item = &'a Build>) {
+    /// earlier release has begun this search under the same name, the build follows its rules. Those of version 0.3.0 know no batch size.
+    pub fn keep_students_of<'a>(&mut self, stored: impl Iterator<Item = &'a Build>) {
         let search = |build: &Build| {
             let setup = build.model.as_ref()?;
-            let faster = setup
-                .faster
-                .as_ref()
-                .filter(|faster| faster.batch.is_none() && faster.earlier.is_none())?;
             Some((
                 build.name.clone(),
                 build.dataset,
                 setup.model.like_formats(),
-                faster.students.clone(),
+                setup.faster.as_ref()?.students.clone(),
             ))
         };
-        let own = search(self);
-        let is_begun = stored
-            .any(|other| other.faster().is_some_and(|faster| !faster.is_measured) && search(other) == own);
-        if let Some(faster) = self.model.as_mut().and_then(|setup| setup.faster.as_mut()) {
-            faster.is_measured &= !is_begun;
+        let Some(own) = search(self) else { return };
+        for other in stored.filter(|other| search(other).as_ref() == Some(&own)) {
+            if let Some(faster) = self.model.as_mut().and_then(|setup| setup.faster.as_mut())
+                && faster.batch.is_none()
+                && faster.earlier.is_none()
+            {
+                faster.is_measured &= other.faster().is_some_and(|other| other.is_measured);
+            }
+            if let Some(rules) = self.width.as_mut().and_then(|width| width.rules.as_mut())
+                && other.faster().is_some_and(|other| other.is_measured)
+                && other.search_rules() < Release::V0_5
+            {
+                *rules = Release::V0_4;
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod released;
 mod rounds;
 mod speedup;
 mod tasks;
+mod variants;
 
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
@@ -18,14 +19,15 @@ use crate::confirm::model::Effect;
 use crate::plan::confirm::model::runs::{Run, Runner};
 use crate::plan::confirm::{Pending, all, both};
 use crate::students::price::Usage;
+use crate::students::proof::sequence;
 use crate::students::sample::Path;
-use crate::students::{Faster, TriedVariant};
+use crate::students::{Earlier, Faster, TriedVariant};
 use measure::measure;
-use speedup::Steps;
+use speedup::{CHANGES_PER_LOSS, Steps};
 use tasks::{Trials, flat, optional};
+use variants::{HOPELESS, is_hopeful, variants};
 
-/// Maximum numbers of images on which the model is calibrated, steps are timed, and formats are screened.
-const CALIBRATED: u32 = 64;
+/// Maximum numbers of images on which steps are timed, and formats are screened.
 const TIMED: u32 = 32;
 const SCREENED: u32 = 512;
 /// Those of converted files.
@@ -34,71 +36,176 @@ const FACTORS: [u16; 3] = [6, 14, 32];
 const FORMAT_SHARE: f64 = 0.25;
 /// Testing converted files too widens the bounds. That is done only if the allowed loss amounts to this many images.
 const LOST_IMAGES_MIN: f64 = 8.0;
-/// A variant that loses this many times what is allowed is not tested.
-const HOPELESS: f64 = 3.0;
+
+/// The steps from which a cascade is chosen.
+struct Finalists<'a> {
+    steps: Steps,
+    /// The run of each on the images for choosing.
+    choosing: Vec<Run<'a>>,
+    /// That of converted files, if they are tested.
+    converted: Option<Format>,
+    /// Whether other work has disturbed a time that has chosen them.
+    is_disturbed: bool,
+}
 
 pub(crate) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<(), Pending> {
-    let chosen = images_for_choosing(runner);
-    let mut left_out = Vec::new();
-    let trials = if faster.students.is_empty() {
-        Ok(Trials::default())
+    let trials = rounds::search(runner, faster);
+    let lose = runner.confirming.request.lose;
+    // Behind students, a variant is tested only if it is chosen.
+    let factor = if faster.students.is_empty() {
+        HOPELESS
+    } else if runner.setup.outputs.is_empty() {
+        CHANGES_PER_LOSS
     } else {
-        rounds::search(runner, faster, &chosen)
+        1.0
     };
-    // ONNX Runtime has no convolution in int8 for a GPU.
-    let is_for_gpu = class_has_gpu(&runner.confirming.request.hardware);
-    let lighten = FasterStep::Lighten {
-        int8: faster.int8 && !is_for_gpu,
-        float16: faster.int8 && is_for_gpu,
-        scaled_jpeg: true,
-    };
-    let variants = variants(runner, lighten, &chosen, &mut left_out);
-    let converts = may_convert(runner, faster) && trials.as_ref().is_ok_and(|trials| !trials.hardly_decode);
-    let format = choose_format(runner, converts, &chosen);
-    let (mut trials, (variants, format)) = both(trials, both(variants, format))?;
-    trials.left_out.extend(left_out);
-    let files = export(runner, &mut trials, format)?;
-    let students = Vec::from_iter(files.iter().cloned().map(CascadeStep::ScaledStudent));
-    let choosing = try_students(runner, &students);
-    let converted = (converts && !students.is_empty()).then_some(format);
-    let timed = with_lasts(&students, variants.iter().map(|(last, _)| last));
-    let costs = price(runner, Purpose::Choice, timed, converted, TIMED);
-    let (mut choosing, (costs, conditions)) = both(choosing, costs)?;
-    // The times that steered the trainings are never measured again, so advising that once more would not help.
-    let is_search_disturbed = trials.is_disturbed && !runner.confirming.draft.build.is_retimed();
-    let mut steps = Steps {
-        format,
-        files,
-        trials,
-        costs,
-        usage: Usage {
-            at_once: faster.at_once() as usize,
-            decoders: conditions.decoders,
-        },
-        lasts: Vec::new(),
-        variants: Vec::new(),
-    };
-    choosing.extend(steps.choose_lasts(runner, variants, |cost| cost.first_us));
-    let mut tested = with_lasts(&students, &steps.lasts);
-    tested.extend(steps.files.iter().cloned().map(CascadeStep::Student));
-    tested.extend(steps.unscaled_lasts(None));
-    if converted.is_some() {
-        tested.extend(steps.unscaled_lasts(converted));
+    // An mAP has no simple bound.
+    let loss_max = (!runner.setup.model.needs_boxes()).then_some(factor * lose);
+    let mut finalists = Finalists::of(runner, faster, trials, loss_max)?;
+    let taught = finalists.steps.taught();
+    finalists.keep_chosen(runner, faster);
+    finalists.prove(runner, faster, taught)
+}
+
+impl<'a> Finalists<'a> {
+    /// `loss_max` is that of [`variants`].
+    fn of(
+        runner: &mut Runner<'_, '_, 'a>,
+        faster: &Faster,
+        trials: Result<Trials, Pending>,
+        loss_max: Option<f64>,
+    ) -> Result<Finalists<'a>, Pending> {
+        let chosen = images_for_choosing(runner);
+        let mut left_out = Vec::new();
+        // ONNX Runtime has no convolution in int8 for a GPU.
+        let is_for_gpu = class_has_gpu(&runner.confirming.request.hardware);
+        let lighten = FasterStep::Lighten {
+            int8: faster.int8 && !is_for_gpu,
+            float16: faster.int8 && is_for_gpu,
+            scaled_jpeg: true,
+        };
+        let variants = variants(runner, lighten, loss_max, &mut left_out);
+        let converts =
+            may_convert(runner, faster) && trials.as_ref().is_ok_and(|trials| !trials.hardly_decode);
+        let format = choose_format(runner, converts, &chosen);
+        let (mut trials, (variants, format)) = both(trials, both(variants, format))?;
+        trials.left_out.extend(left_out);
+        let files = export(runner, &mut trials, format)?;
+        let students = Vec::from_iter(files.iter().cloned().map(CascadeStep::ScaledStudent));
+        let choosing = try_students(runner, &students);
+        let converted = (converts && !students.is_empty()).then_some(format);
+        // A head and its tuned net take the same time. Timed apart, chance could favour the worse one.
+        let (nets, places) = distinct(&trials.finished, |one, other| one.student == other.student);
+        let timed = Vec::from_iter(nets.iter().map(|&at| students[at].clone()));
+        let timed = with_lasts(&timed, variants.iter().map(|(last, _)| last));
+        let costs = price(runner, Purpose::Choice, timed, converted, TIMED);
+        let (mut choosing, (costs, conditions)) = both(choosing, costs)?;
+        let of_students = places.iter().map(|&at| &costs[at]);
+        // The times that steered the trainings are never measured again, so advising that once more would not help.
+        let is_search_disturbed = trials.is_disturbed && !runner.confirming.draft.build.is_retimed();
+        let mut steps = Steps {
+            format,
+            files,
+            trials,
+            costs: of_students.chain(&costs[nets.len()..]).cloned().collect(),
+            usage: Usage {
+                at_once: faster.at_once() as usize,
+                decoders: conditions.decoders,
+            },
+            lasts: Vec::new(),
+            variants: Vec::new(),
+        };
+        choosing.extend(steps.choose_lasts(runner, variants, |cost| cost.first_us));
+        Ok(Finalists {
+            steps,
+            choosing,
+            converted,
+            is_disturbed: conditions.is_disturbed() || is_search_disturbed,
+        })
     }
-    let runs = test(runner, &tested)?;
-    let choice = steps.sample(runner, faster, &choosing);
-    let mut sample = steps.sample(runner, faster, &runs);
-    let (mut found, fastest) = speedup::of(runner, faster, &steps, choice, &mut sample, &runs, Path::Source);
-    found.taught = steps.taught();
-    if let Some((candidate, best)) = fastest.zip(found.best.as_ref()) {
-        let is_disturbed = conditions.is_disturbed() || is_search_disturbed;
-        let measured = measure(runner, &sample, &candidate, best, is_disturbed);
-        if let Some(measured) = optional(measured, &mut found.left_out)? {
-            found.take_times(measured);
+
+    /// If a cascade with students is chosen, only its steps and the unchanged model remain. That spares the others the test.
+    fn keep_chosen(&mut self, runner: &Runner, faster: &Faster) {
+        let steps = &mut self.steps;
+        let students = steps.files.len();
+        if students == 0 || self.choosing.len() == 2 {
+            return;
         }
+        let choice = steps.sample(runner, faster, &self.choosing);
+        let mut is_kept = vec![false; self.choosing.len()];
+        is_kept[students] = true;
+        for risk in speedup::risks(runner) {
+            let chosen = sequence(&choice, risk, Path::Source).expected;
+            if chosen.students.is_empty() {
+                return;
+            }
+            for at in chosen.students.into_iter().chain([students + chosen.last]) {
+                is_kept[at] = true;
+            }
+        }
+        for (at, trial) in steps.trials.finished.iter().enumerate() {
+            if !is_kept[at] {
+                let net_us = steps.costs[at].net.image_us();
+                steps.trials.untested.push((trial.clone(), net_us));
+            }
+        }
+        retain(&mut steps.trials.finished, &is_kept);
+        retain(&mut steps.files, &is_kept);
+        retain(&mut steps.lasts, &is_kept[students..]);
+        retain(&mut steps.costs, &is_kept);
+        retain(&mut self.choosing, &is_kept);
     }
-    runner.confirming.draft.findings.faster = Some(found);
-    Ok(())
+
+    /// Tests them, and times the fastest cascade that holds.
+    fn prove(
+        self,
+        runner: &mut Runner<'_, '_, 'a>,
+        faster: &Faster,
+        taught: Option<Earlier>,
+    ) -> Result<(), Pending> {
+        let steps = &self.steps;
+        let students = Vec::from_iter(steps.files.iter().cloned().map(CascadeStep::ScaledStudent));
+        let mut tested = with_lasts(&students, &steps.lasts);
+        tested.extend(steps.files.iter().cloned().map(CascadeStep::Student));
+        tested.extend(steps.unscaled_lasts(None));
+        if self.converted.is_some() {
+            tested.extend(steps.unscaled_lasts(self.converted));
+        }
+        let runs = test(runner, &tested)?;
+        let choice = steps.sample(runner, faster, &self.choosing);
+        let mut sample = steps.sample(runner, faster, &runs);
+        let (mut found, fastest) =
+            speedup::of(runner, faster, steps, choice, &mut sample, &runs, Path::Source);
+        found.taught = taught;
+        if let Some((candidate, best)) = fastest.zip(found.best.as_ref()) {
+            let measured = measure(runner, &sample, &candidate, best, self.is_disturbed);
+            if let Some(measured) = optional(measured, &mut found.left_out)? {
+                found.take_times(measured);
+            }
+        }
+        runner.confirming.draft.findings.faster = Some(found);
+        Ok(())
+    }
+}
+
+fn retain<T>(items: &mut Vec<T>, is_kept: &[bool]) {
+    let mut is_kept = is_kept.iter();
+    items.retain(|_| is_kept.next() == Some(&true));
+}
+
+/// The places of the items that are like no earlier one, and for each item the number of the one among those that it is like.
+fn distinct<T>(items: &[T], are_alike: impl Fn(&T, &T) -> bool) -> (Vec<usize>, Vec<usize>) {
+    let mut firsts: Vec<usize> = Vec::new();
+    let mut places = Vec::new();
+    for (at, item) in items.iter().enumerate() {
+        let unlike = firsts
+            .iter()
+            .take_while(|&&first| !are_alike(&items[first], item));
+        let place = unlike.count();
+        firsts.extend((place == firsts.len()).then_some(at));
+        places.push(place);
+    }
+    (firsts, places)
 }
 
 fn images_for_choosing(runner: &Runner) -> Range<u32> {
@@ -159,7 +266,7 @@ impl Steps {
             let net_us = cost.net.mean_us(self.usage.at_once, 1.0);
             let time_us = self.usage.total_us(decoding_us(&cost), net_us);
             // A riskier variant must be faster than all safer ones.
-            if self.lasts.is_empty() || loss <= HOPELESS * request.lose && time_us <= WORTHWHILE * fastest {
+            if self.lasts.is_empty() || is_hopeful(runner, &run) && time_us <= WORTHWHILE * fastest {
                 fastest = time_us;
                 self.lasts.push(last);
                 self.costs.push(cost);
@@ -182,14 +289,8 @@ fn test<'a>(runner: &mut Runner<'_, '_, 'a>, steps: &[CascadeStep]) -> Result<Ve
     runner.confirming.ahead = Default::default();
     let first = runner.setup.first_tested;
     let images = first..first.saturating_add(runner.confirming.request.images.total());
-    let mut distinct: Vec<CascadeStep> = Vec::new();
-    let mut places = Vec::new();
-    for step in steps {
-        let place = distinct.iter().take_while(|other| *other != step).count();
-        distinct.extend((place == distinct.len()).then(|| step.clone()));
-        places.push(place);
-    }
-    let runs = runner.try_steps(distinct, images)?;
+    let (firsts, places) = distinct(steps, CascadeStep::eq);
+    let runs = runner.try_steps(firsts.iter().map(|&at| steps[at].clone()).collect(), images)?;
     Ok(places.into_iter().map(|place| runs[place].clone()).collect())
 }
 
@@ -232,62 +333,6 @@ fn price(
         Outcome::StepCosts { rows, conditions } => Ok((rows.clone(), *conditions)),
         _ => Err(Pending::Waits),
     }
-}
-
-/// The model as it is, and then its variants by how far they move the outputs.
-fn variants<'a>(
-    runner: &mut Runner<'_, '_, 'a>,
-    lighten: FasterStep,
-    chosen: &Range<u32>,
-    left_out: &mut Vec<String>,
-) -> Result<Vec<(LastStep, Run<'a>)>, Pending> {
-    let setup = runner.setup;
-    let request = runner.confirming.request;
-    let wants_float16 = matches!(lighten, FasterStep::Lighten { float16: true, .. });
-    let mut lasts = vec![LastStep::default()];
-    let mut can_scale = false;
-    if let Some(Outcome::Lightened(found)) =
-        optional(runner.for_speed(lighten, 0..CALIBRATED.min(chosen.end)), left_out)?
-    {
-        let numbers = if wants_float16 { "float16" } else { "int8" };
-        left_out.extend(
-            found
-                .refusal
-                .iter()
-                .map(|why| format!("the model in {numbers} ({why})")),
-        );
-        lasts.extend(found.shrinks.iter().map(|&percent| LastStep {
-            shrink: Some(percent),
-            ..LastStep::default()
-        }));
-        if found.int8.is_some() || found.float16.is_some() {
-            lasts.extend(lasts.clone().into_iter().map(|last| LastStep {
-                int8: found.int8.clone(),
-                float16: found.float16.clone(),
-                ..last
-            }));
-        }
-        can_scale = found.scaled_jpeg;
-    }
-    let mut tried = |lasts: Vec<LastStep>| {
-        let steps = lasts.iter().map(|last| CascadeStep::Last(last.clone(), None));
-        let runs = runner.try_steps(steps.collect(), chosen.clone())?;
-        Ok(lasts.into_iter().zip(runs))
-    };
-    let mut found: Vec<_> = tried(lasts)?.collect();
-    if can_scale {
-        let hopeful = found
-            .iter()
-            .filter(|(_, run)| run.effect(setup, request.measure).loss <= HOPELESS * request.lose);
-        let scaled = hopeful.map(|(last, _)| LastStep {
-            scaled_jpeg: true,
-            ..last.clone()
-        });
-        found.extend(tried(scaled.collect())?);
-    }
-    let distance = |run: &Run| run.rows.iter().map(|row| row.distance).sum::<f64>();
-    found[1..].sort_by(|a, b| distance(&a.1).total_cmp(&distance(&b.1)));
-    Ok(found)
 }
 
 /// The coarsest format that leaves most of the allowed loss to the students, or the finest if no files are converted.

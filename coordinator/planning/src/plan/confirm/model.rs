@@ -19,6 +19,7 @@ use choice::Choice;
 use finalists::FinalistRuns;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
 use runs::{Run, Runner};
 use std::collections::BTreeMap;
@@ -54,10 +55,12 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         return Ok(());
     }
     if let Some(settings) = &setup.faster {
-        return if settings.is_measured {
-            search::plan(&mut runner, settings)
-        } else {
+        return if !settings.is_measured {
             search::released::plan(&mut runner, settings)
+        } else if runner.confirming.draft.build.search_rules() < Release::V0_5 {
+            search::released::plan_in_rounds(&mut runner, settings)
+        } else {
+            search::plan(&mut runner, settings)
         };
     }
     let mut choice = Choice::within_budget(&mut runner)?;

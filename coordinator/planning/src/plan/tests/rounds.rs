@@ -6,8 +6,9 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::{Kind, Model};
 use imgcalc_shared::net::WeightsFacts;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
-    CascadeStep, FasterStep, ModelStep, ModelTask, Outcome, Start, Task, TaskId, TrainTask,
+    BatchTimes, CascadeStep, FasterStep, ModelStep, ModelTask, Outcome, Start, Task, TaskId, TrainTask,
 };
 use imgcalc_shared::training::{Net, Normalisation, Representation};
 
@@ -40,6 +41,15 @@ fn build(more: &str, change: impl Fn(&mut Model), earlier: Option<Earlier>) -> B
 /// `sure` gives the percentage of the images on which a net is sure and right, after a leg. It is wrong on the others. The key of each
 /// made-up object says that number.
 fn search(build: &Build, sure: impl Fn(&Net, u64) -> u32) -> (Plan, BTreeMap<TaskId, Outcome>) {
+    search_with(build, sure, |_, _| {})
+}
+
+/// `change` has the last word on each outcome.
+fn search_with(
+    build: &Build,
+    sure: impl Fn(&Net, u64) -> u32,
+    change: impl Fn(&Task, &mut Outcome),
+) -> (Plan, BTreeMap<TaskId, Outcome>) {
     let named = |key: String| ObjectRef {
         digest: Digest::of(key.as_bytes()),
         key,
@@ -75,11 +85,32 @@ fn search(build: &Build, sure: impl Fn(&Net, u64) -> u32) -> (Plan, BTreeMap<Tas
             }
             _ => {}
         }
+        change(task, &mut found);
         Some(found)
     };
     let (plan, results) = run_with(build, |_| 0, made_up);
     assert!(plan.complete && plan.tasks.iter().all(|one| one.task.accepts(&results[&one.id])));
     (plan, results)
+}
+
+/// As version 0.4.0 stored it.
+fn released(mut build: Build) -> Build {
+    build.limit_rules(Release::V0_4.ledger_format());
+    build
+}
+
+/// The number of images that such steps are run on.
+fn images_seen(plan: &Plan, is_counted: impl Fn(&CascadeStep) -> bool) -> usize {
+    let images = plan
+        .tasks
+        .iter()
+        .map(|planned| match (&planned.task, step(&planned.task)) {
+            (Task::Model(task), Some(FasterStep::Compare { steps, .. })) => {
+                task.images.len() * steps.iter().filter(|step| is_counted(step)).count()
+            }
+            _ => 0,
+        });
+    images.sum()
 }
 
 fn step(task: &Task) -> Option<&FasterStep> {
@@ -131,8 +162,8 @@ fn a_good_head_learns_on_while_that_pays_and_small_nets_that_it_outdoes_stop() {
         let all = trainings(&plan);
         let lessons = |nth: usize| all[nth].lessons.as_ref().unwrap();
         assert!(!lessons(0).features.is_empty() && matches!(all[0].start, Start::File(_)));
-        assert!(lessons(3).keeps_statistics && matches!(all[3].start, Start::Weights(_)));
-        let recipes = [0, 1, 3]
+        assert!(lessons(2).keeps_statistics && matches!(all[2].start, Start::Weights(_)));
+        let recipes = [0, 1, 2]
             .map(lessons)
             .map(|own| (own.balance.is_some(), own.frozen.is_some()));
         assert_eq!(recipes, [(true, false), (false, false), (true, true)]);
@@ -143,6 +174,120 @@ fn a_good_head_learns_on_while_that_pays_and_small_nets_that_it_outdoes_stop() {
             plan.findings.best_so_far.unwrap().students,
             [best.steps[0].name.clone()]
         );
+    }
+}
+
+#[test]
+fn further_small_nets_are_timed_and_trained_only_if_the_first_is_not_far_behind_the_heads() {
+    let build = build("weights = ['w']\npretrained_sides = [32]", |_| {}, None);
+    let search = |build: &Build, small: u32| {
+        let (plan, _) = search(build, |net, _| match net {
+            Net::Plain { width: 4 } => 95,
+            Net::Plain { .. } => small,
+            _ => 70,
+        });
+        let timed = plan
+            .tasks
+            .iter()
+            .filter(|one| matches!(one.task, Task::ProfileTraining(_)));
+        let begun = trainings(&plan).into_iter().filter(|task| task.hyper.seed == 0);
+        let counts = [timed.count(), begun.count()];
+        (
+            counts,
+            plan.findings.faster.unwrap().best.unwrap().steps[0].name.clone(),
+        )
+    };
+    assert_eq!(search(&build, 5), ([1, 2], "MobileNetV4, 32×32".into()));
+    let with_all = ([2, 3], "small net of width 4, 4×4".into());
+    assert_eq!(search(&build, 55), with_all);
+    assert_eq!(search(&released(build), 5), with_all);
+}
+
+#[test]
+fn a_head_is_chosen_if_its_tuned_net_is_faster_but_breaks_the_limit() {
+    let build = build("weights = ['w']\npretrained_sides = [32]", |_| {}, None);
+    // The tuned net is sure and wrong on 0.8 % of the images. The rounds allow that, but 1 % cannot be proved with it.
+    let spoil = |task: &Task, found: &mut Outcome| {
+        if let (Task::Model(own), Some(FasterStep::Compare { steps, .. }), Outcome::Compared(compared)) =
+            (task, step(task), found)
+        {
+            for (step, row) in steps.iter().zip(&mut compared.rows) {
+                if step.student().is_some_and(|file| file.key.starts_with("90 ")) {
+                    let wrong = own.images.clone().filter(|image| image % 125 == 7);
+                    row.changed
+                        .extend(wrong.map(|image| (image, vec![1 - (image % 2) as u16])));
+                    row.changed.sort();
+                }
+            }
+        }
+    };
+    let sure = |net: &Net, leg: u64| match net {
+        Net::Plain { .. } => 5,
+        _ => [70, 90, 90][leg as usize],
+    };
+    let search = |build: &Build| search_with(build, sure, spoil).0.findings.faster.unwrap();
+    let found = search(&build);
+    assert_eq!(found.best.unwrap().steps[0].answers, 0.7);
+    // A later search goes on with the tuned net alone.
+    assert_eq!(found.taught.unwrap().students.len(), 1);
+    assert!(search(&released(build)).best.is_none());
+}
+
+#[test]
+fn a_bad_variant_is_given_up_early_and_only_the_chosen_steps_are_tested() {
+    let shrunk = |step: &CascadeStep| match step {
+        CascadeStep::Last(last, _) => last.shrink,
+        _ => None,
+    };
+    // At 50 %, the model changes every fourth answer, and at 70 % every fortieth. At 85 % it changes none.
+    let shrink = |task: &Task, found: &mut Outcome| match (task, step(task), found) {
+        (_, _, Outcome::Lightened(found)) => found.shrinks = vec![85, 70, 50],
+        (_, Some(FasterStep::Price { steps, .. }), Outcome::StepCosts { rows, .. }) => {
+            for (percent, row) in steps.iter().map(shrunk).zip(rows) {
+                if let Some(percent) = percent {
+                    row.net = BatchTimes::each(percent.into());
+                }
+            }
+        }
+        (Task::Model(own), Some(FasterStep::Compare { steps, .. }), Outcome::Compared(compared)) => {
+            for (percent, row) in steps.iter().map(shrunk).zip(&mut compared.rows) {
+                let period = match percent {
+                    Some(50) => 4,
+                    Some(70) => 40,
+                    _ => continue,
+                };
+                let wrong = own.images.clone().filter(|image| image % period == 0);
+                row.changed = wrong.map(|image| (image, vec![1])).collect();
+                row.distance = row.changed.len() as f64;
+            }
+        }
+        _ => {}
+    };
+    let search = |build: &Build| {
+        let (plan, _) = search_with(build, |_, _| 80, shrink);
+        let seen = [85, 70, 50].map(|percent| images_seen(&plan, |step| shrunk(step) == Some(percent)));
+        let found = plan.findings.faster.unwrap();
+        assert_eq!(found.variants.len(), 3);
+        assert_eq!(
+            found.best.unwrap().steps[1].name,
+            "your model at 85 % of its sides"
+        );
+        seen
+    };
+    // There are 250 images for choosing, and 4,000 for the test.
+    let build = build("", |_| {}, None);
+    assert_eq!(search(&build), [4250, 250, 32]);
+    assert_eq!(search(&released(build)), [4250, 4250, 250]);
+}
+
+#[test]
+fn further_labels_keep_the_rules_that_trained_the_students() {
+    let new = build("[confirm]\nlose = 0.05", |_| {}, None);
+    let stored = build("", |_| {}, None);
+    for (stored, rules) in [(released(stored.clone()), Release::V0_4), (stored, Release::V0_5)] {
+        let mut build = new.clone();
+        build.keep_students_of([&stored].into_iter());
+        assert_eq!((build.search_rules(), build.id()), (rules, new.id()));
     }
 }
 

@@ -1,5 +1,4 @@
-//! The search for a faster model in version 0.3.0. JPEG files are decoded in full, steps are timed on single images, and the time of
-//! the result is the sum of its steps' times.
+//! The searches for a faster model in versions 0.3.0 and 0.4.0.
 
 mod buckets;
 
@@ -9,7 +8,8 @@ use imgcalc_shared::task::{BatchTimes, CascadeStep, Conditions, FasterStep, Outc
 use super::speedup::{self, Steps};
 use super::tasks::Trials;
 use super::{
-    TIMED, choose_format, export, images_for_choosing, may_convert, test, try_students, variants, with_lasts,
+    Finalists, TIMED, choose_format, export, images_for_choosing, may_convert, rounds, test, try_students,
+    variants, with_lasts,
 };
 use crate::plan::confirm::model::runs::Runner;
 use crate::plan::confirm::{Pending, both};
@@ -17,6 +17,16 @@ use crate::students::Faster;
 use crate::students::price::Usage;
 use crate::students::sample::{Path, Sample};
 
+/// Version 0.4.0. Every variant of the model sees all images for choosing, and all finalists are tested.
+pub(crate) fn plan_in_rounds<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<(), Pending> {
+    let trials = rounds::released::search(runner, faster);
+    let finalists = Finalists::of(runner, faster, trials, None)?;
+    let taught = finalists.steps.taught();
+    finalists.prove(runner, faster, taught)
+}
+
+/// Version 0.3.0. JPEG files are decoded in full, steps are timed on single images, and the time of the result is the sum of its
+/// steps' times.
 pub(crate) fn plan(runner: &mut Runner, faster: &Faster) -> Result<(), Pending> {
     let chosen = images_for_choosing(runner);
     let mut left_out = Vec::new();
@@ -30,7 +40,7 @@ pub(crate) fn plan(runner: &mut Runner, faster: &Faster) -> Result<(), Pending> 
         float16: false,
         scaled_jpeg: false,
     };
-    let variants = variants(runner, lighten, &chosen, &mut left_out);
+    let variants = variants(runner, lighten, None, &mut left_out);
     let converts = may_convert(runner, faster);
     let format = choose_format(runner, converts, &chosen);
     let (mut trials, (variants, format)) = both(trials, both(variants, format))?;

@@ -9,6 +9,7 @@
 //! Each leg is a whole training, whose rate falls to zero. While the rate is high, a student cannot be judged.
 
 mod judge;
+pub(super) mod released;
 
 use std::ops::Range;
 
@@ -19,10 +20,11 @@ use imgcalc_shared::task::{
     TrainTask,
 };
 
+use super::images_for_choosing;
 use super::tasks::{self, Clock, FACTOR, LESSON_IMAGES, Trial, Trials, flat, optional};
 use crate::plan::confirm::model::runs::Runner;
 use crate::plan::confirm::{Pending, all, both};
-use crate::students::estimate::Estimator;
+use crate::students::estimate::{Estimate, Estimator};
 use crate::students::{Faster, LEGS, Student, recipe};
 use judge::Judged;
 
@@ -37,6 +39,8 @@ const LEARNING_POWER: f64 = 0.35;
 const ADDED_EPOCHS: f64 = 3.0;
 /// A cascade is outdone if it cannot hope for this share of the best one's speed.
 const HOPE_MIN: f64 = 0.8;
+/// Heads outdo all small nets if the one that is tried first cannot hope for this share of their speed.
+const OUTDONE_BELOW: f64 = 0.5;
 /// Training ends after a leg that has raised the speed by less.
 const RAISE_MIN: f64 = 1.05;
 /// Earlier students need not learn if they keep this share of their speed-up. Chance alone takes up to a fifth.
@@ -44,31 +48,40 @@ const KEPT_MIN: f64 = 0.75;
 /// A detector's students cannot gain enough if fewer images are empty.
 const EMPTY_MIN: f64 = 1.0 / 3.0;
 
+/// A pretrained student with the files of its features.
+type WithFeatures<'s> = (&'s Student, Vec<ObjectRef>);
+
 struct Search<'r, 'c, 'd, 'a> {
     runner: &'r mut Runner<'c, 'd, 'a>,
     faster: &'a Faster,
     judged: Range<u32>,
     /// Known once any student has been judged.
     estimator: Option<Estimator>,
-    /// For each of [`Faster::students`], the epochs that fit into its budget; `None` for a pretrained one.
+    /// For each of [`Faster::students`], the epochs that fit into its budget; `None` for a pretrained or an untimed one.
     budgets: Vec<Option<u32>>,
     trials: Trials,
 }
 
-pub(super) fn search<'a>(
-    runner: &mut Runner<'_, '_, 'a>,
+pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<Trials, Pending> {
+    search_with(runner, faster, Search::learn)
+}
+
+/// `learn` gets the students of an earlier search, if there was one, and returns all that compete.
+fn search_with<'r, 'c, 'd, 'a>(
+    runner: &'r mut Runner<'c, 'd, 'a>,
     faster: &'a Faster,
-    chosen: &Range<u32>,
+    learn: fn(&mut Search<'r, 'c, 'd, 'a>, Vec<Judged>) -> Result<Vec<Judged>, Pending>,
 ) -> Result<Trials, Pending> {
+    let chosen = images_for_choosing(runner);
     let mut search = Search {
         runner,
         faster,
         judged: chosen.start..chosen.end.min(chosen.start.saturating_add(JUDGED)),
         estimator: None,
-        budgets: Vec::new(),
+        budgets: vec![None; faster.students.len()],
         trials: Trials::default(),
     };
-    if search.has_few_empty_images()? {
+    if faster.students.is_empty() || search.has_few_empty_images()? {
         return Ok(search.trials);
     }
     let mut students = search.earlier()?;
@@ -76,7 +89,8 @@ pub(super) fn search<'a>(
         .earlier
         .is_none_or(|before| search.speedup(&students) < KEPT_MIN * before)
     {
-        match search.learn(students.clone()) {
+        search.trials.images = tasks::learned_images(search.runner);
+        match learn(&mut search, students.clone()) {
             Err(pending) if pending.is_cut() => {}
             learned => students = learned?,
         }
@@ -84,7 +98,7 @@ pub(super) fn search<'a>(
     Ok(search.end(students))
 }
 
-impl Search<'_, '_, '_, '_> {
+impl<'a> Search<'_, '_, '_, 'a> {
     fn has_few_empty_images(&mut self) -> Result<bool, Pending> {
         let model = &self.runner.setup.model;
         if !model.kind.detects() {
@@ -129,51 +143,107 @@ impl Search<'_, '_, '_, '_> {
         Ok(students)
     }
 
-    /// Without `students`, all of the build's begin.
+    /// Without `students`, all of the build's begin. A head that its tuned net replaces is returned too, before all others.
     fn learn(&mut self, mut students: Vec<Judged>) -> Result<Vec<Judged>, Pending> {
+        let mut small = Vec::from_iter(self.faster.students.iter().filter(|one| one.is_small()));
+        let has_heads = self.faster.earlier.is_none() && small.len() < self.faster.students.len();
+        let mut later = Vec::new();
+        if has_heads && !small.is_empty() {
+            later = std::mem::take(&mut small);
+            later.sort_by_key(|one| one.rough_cost());
+            small.push(later.remove(later.len() / 2));
+        }
+        let (features, lessons) = self.prepare(&small)?;
+        if self.faster.earlier.is_none() {
+            students = self.begin(&lessons, features, &small)?;
+        }
+        if !later.is_empty() && !self.heads_outdo_small_nets(&students) {
+            self.report(&students);
+            self.find_budgets(&later)?;
+            students.extend(self.begin_small(&lessons, &later)?);
+        }
+        let mut heads = students.clone();
+        for (leg, &(_, most)) in LEGS.iter().enumerate().skip(1) {
+            let places = self.hopeful(&students, most);
+            if !self.learn_on(&lessons, &mut students, &places, leg)? {
+                break;
+            }
+        }
+        heads.retain(|head| {
+            !head.trial.student.is_small() && students.iter().all(|other| other.trial.task != head.trial.task)
+        });
+        Ok([heads, students].concat())
+    }
+
+    /// The features of the new pretrained students, the lessons, and the budgets of these small nets.
+    fn prepare(&mut self, small: &[&Student]) -> Result<(Vec<WithFeatures<'a>>, Lessons), Pending> {
         let faster = self.faster;
-        self.trials.images = tasks::learned_images(self.runner);
-        let is_new = faster.earlier.is_none();
-        let pretrained = faster.students.iter().filter(|one| is_new && !one.is_small());
+        let pretrained = faster
+            .students
+            .iter()
+            .filter(|one| faster.earlier.is_none() && !one.is_small());
         let features = all(pretrained.map(|student| {
             let found = self.features(student);
             Ok(optional(found, &mut self.trials.left_out)?.map(|own| (student, own)))
         }));
         let lessons = tasks::lessons(self.runner, faster, FasterStep::TeachScaled, SCORED);
-        let budgets = all(faster.students.iter().map(|student| self.budget(student)));
-        let (features, (lessons, budgets)) = both(features, both(lessons, budgets))?;
-        self.budgets = budgets;
-        if is_new {
-            let heads = self.fit_heads(&lessons, features.into_iter().flatten());
-            self.report(heads.as_deref().unwrap_or_default());
-            let (heads, small) = both(heads, self.begin_small(&lessons))?;
-            students = [heads, small].concat();
-        }
-        for (leg, &(_, most)) in LEGS.iter().enumerate().skip(1) {
-            self.report(&students);
-            let before = self.speedup(&students);
-            let places = self.hopeful(&students, most);
-            let next = all(places.iter().map(|&at| {
-                let Judged { trial, tried, start } = &students[at];
-                let budget = self.epochs(&trial.student, Some(&tried.cost));
-                self.train(&lessons, &trial.student, *start, [trial.epochs, budget], leg)
-            }))?;
-            for own in self.judge(next.into_iter().flatten().collect(), &students)? {
-                if let Some(earlier) = students
-                    .iter_mut()
-                    .find(|other| other.trial.student == own.trial.student)
-                {
-                    let [new, old] = [&own, &*earlier].map(|one| self.speedup(std::slice::from_ref(one)));
-                    if new >= old {
-                        *earlier = own;
-                    }
+        let (features, (lessons, ())) = both(features, both(lessons, self.find_budgets(small)))?;
+        Ok((features.into_iter().flatten().collect(), lessons))
+    }
+
+    /// Fits the heads, and gives these small nets their first leg.
+    fn begin(
+        &mut self,
+        lessons: &Lessons,
+        seen: Vec<WithFeatures>,
+        small: &[&Student],
+    ) -> Result<Vec<Judged>, Pending> {
+        let heads = self.fit_heads(lessons, seen);
+        self.report(heads.as_deref().unwrap_or_default());
+        let (heads, small) = both(heads, self.begin_small(lessons, small))?;
+        Ok([heads, small].concat())
+    }
+
+    /// Whether the small net among these students, however long it learned, would be far slower than the heads, and of no use in
+    /// front of them.
+    fn heads_outdo_small_nets(&self, students: &[Judged]) -> bool {
+        let Some(small) = students.iter().position(|own| own.trial.student.is_small()) else {
+            return false;
+        };
+        let ranked = self.hoped(students);
+        let alone = ranked.iter().find(|cascade| cascade.students == [small]);
+        alone.is_some_and(|alone| {
+            !ranked[0].students.contains(&small) && alone.speedup() < OUTDONE_BELOW * ranked[0].speedup()
+        })
+    }
+
+    /// Gives the students at these places a leg, and keeps what has become better. Returns whether that has clearly raised the speed.
+    fn learn_on(
+        &mut self,
+        lessons: &Lessons,
+        students: &mut [Judged],
+        places: &[usize],
+        leg: usize,
+    ) -> Result<bool, Pending> {
+        self.report(students);
+        let before = self.speedup(students);
+        let next = all(places.iter().map(|&at| {
+            let Judged { trial, tried, start } = &students[at];
+            let budget = self.epochs(&trial.student, Some(&tried.cost));
+            self.train(lessons, &trial.student, *start, [trial.epochs, budget], leg)
+        }))?;
+        for own in self.judge(next.into_iter().flatten().collect(), students)? {
+            if let Some(earlier) = students
+                .iter_mut()
+                .find(|other| other.trial.student == own.trial.student)
+            {
+                let [new, old] = [&own, &*earlier].map(|one| self.speedup(std::slice::from_ref(one)));
+                if new >= old {
+                    *earlier = own;
                 }
             }
-            if self.speedup(&students) < RAISE_MIN * before {
-                break;
-            }
         }
-        Ok(students)
+        Ok(self.speedup(students) >= RAISE_MIN * before)
     }
 
     fn features(&mut self, student: &Student) -> Result<Vec<ObjectRef>, Pending> {
@@ -197,22 +267,31 @@ impl Search<'_, '_, '_, '_> {
         }))
     }
 
-    /// See [`Search::budgets`]. A student that cannot be timed gets none.
-    fn budget(&mut self, student: &Student) -> Result<Option<u32>, Pending> {
-        if !student.is_small() {
-            return Ok(None);
-        }
+    /// Sets [`Search::budgets`] for these small nets.
+    fn find_budgets(&mut self, small: &[&Student]) -> Result<(), Pending> {
+        let students = self.faster.students.iter().enumerate();
+        let each = students
+            .filter(|(_, one)| small.contains(one))
+            .map(|(at, student)| {
+                self.budgets[at] = Some(self.budget(student)?);
+                Ok(())
+            });
+        all(each).map(drop)
+    }
+
+    /// A student that cannot be timed gets no epochs.
+    fn budget(&mut self, student: &Student) -> Result<u32, Pending> {
         let step = optional(
             tasks::step_time(self.runner, student, Clock::Cpu),
             &mut self.trials.left_out,
         )?;
         let has_gpu = class_has_gpu(&self.runner.confirming.draft.build.hardware);
         self.trials.is_disturbed |= has_gpu && step.is_some_and(|step| step.is_doubtful());
-        Ok(Some(step.map_or(0, |step| {
+        Ok(step.map_or(0, |step| {
             self.faster
                 .epochs_within(step.median_us, self.trials.images)
                 .max(2)
-        })))
+        }))
     }
 
     /// Those that fit into a student's budget of time.
@@ -234,12 +313,8 @@ impl Search<'_, '_, '_, '_> {
         all.min(self.faster.epochs).saturating_sub(done)
     }
 
-    fn fit_heads<'s>(
-        &mut self,
-        lessons: &Lessons,
-        seen: impl Iterator<Item = (&'s Student, Vec<ObjectRef>)>,
-    ) -> Result<Vec<Judged>, Pending> {
-        let heads = all(seen.map(|(student, features)| {
+    fn fit_heads(&mut self, lessons: &Lessons, seen: Vec<WithFeatures>) -> Result<Vec<Judged>, Pending> {
+        let heads = all(seen.into_iter().map(|(student, features)| {
             let lessons = Lessons {
                 features,
                 ..recipe::for_head(lessons, &self.runner.setup.model)
@@ -254,9 +329,8 @@ impl Search<'_, '_, '_, '_> {
         self.judge(heads.into_iter().flatten().collect(), &[])
     }
 
-    fn begin_small(&mut self, lessons: &Lessons) -> Result<Vec<Judged>, Pending> {
-        let small = self.faster.students.iter().filter(|one| one.is_small());
-        let begun = all(small.map(|student| {
+    fn begin_small(&mut self, lessons: &Lessons, small: &[&Student]) -> Result<Vec<Judged>, Pending> {
+        let begun = all(small.iter().map(|student| {
             self.train(
                 lessons,
                 student,
@@ -311,16 +385,25 @@ impl Search<'_, '_, '_, '_> {
         }))
     }
 
+    fn epochs_to_come(&self, own: &Judged) -> u32 {
+        let budget = self.epochs(&own.trial.student, Some(&own.tried.cost));
+        self.epochs_left(own.trial.epochs, budget)
+    }
+
+    /// Their cascades as they may be after all legs, the best first.
+    fn hoped(&self, students: &[Judged]) -> Vec<Estimate> {
+        self.ranked(students, |own| {
+            let done = f64::from(own.trial.epochs) + ADDED_EPOCHS;
+            libm::pow(
+                done / (done + f64::from(self.epochs_to_come(own))),
+                LEARNING_POWER,
+            )
+        })
+    }
+
     /// The places of the students that learn on: those of the cascade that promises most, and then those of the best one without them.
     fn hopeful(&self, students: &[Judged], most: usize) -> Vec<usize> {
-        let left = |own: &Judged| {
-            let budget = self.epochs(&own.trial.student, Some(&own.tried.cost));
-            self.epochs_left(own.trial.epochs, budget)
-        };
-        let ranked = self.ranked(students, |own| {
-            let done = f64::from(own.trial.epochs) + ADDED_EPOCHS;
-            libm::pow(done / (done + f64::from(left(own))), LEARNING_POWER)
-        });
+        let ranked = self.hoped(students);
         let mut places: Vec<usize> = Vec::new();
         for cascade in &ranked {
             if cascade.speedup() >= HOPE_MIN * ranked[0].speedup()
@@ -329,7 +412,7 @@ impl Search<'_, '_, '_, '_> {
                 places.extend(&cascade.students);
             }
         }
-        places.retain(|&at| left(&students[at]) > 0);
+        places.retain(|&at| self.epochs_to_come(&students[at]) > 0);
         places.truncate(most);
         places
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use super::tasks::Trials;
 use crate::build::plain_class;
 use crate::confirm::binomial;
+use crate::confirm::model::ModelSetup;
 use crate::confirm::recall::ClassRule;
 use crate::plan::confirm::model::runs::{Run, Runner};
 use crate::students::price::Usage;
@@ -61,7 +62,7 @@ pub(super) fn of(
         Path::Source
     };
     // The table's labels play no part in the order of the tests, so it is known beforehand which images need one.
-    let takes_table = setup.outputs.is_empty() && setup.model.has_probabilities();
+    let takes_table = takes_table(setup);
     let for_table = takes_table.then(|| sequence(&choice, CHANGES_PER_LOSS * request.lose, path));
     let mut disputed = for_table
         .as_ref()
@@ -103,6 +104,7 @@ pub(super) fn of(
         .finished
         .iter()
         .zip(steps.costs.iter().map(|cost| Some(cost.net.image_us())));
+    let untested = steps.trials.untested.iter().map(|(trial, us)| (trial, Some(*us)));
     let stopped = steps.trials.stopped.iter().map(|trial| (trial, None));
     let objects: u32 = originals.parts.iter().map(|part| part.objects).sum();
     let found = Speedup {
@@ -136,6 +138,7 @@ pub(super) fn of(
         with_labels,
         disputed,
         students: finished
+            .chain(untested)
             .chain(stopped)
             .map(|(trial, time)| trial.facts(setup, steps.format, time))
             .collect(),
@@ -160,6 +163,23 @@ pub(super) fn of(
     (found, fastest.map(|(cascade, _)| cascade.clone()))
 }
 
+/// Whether the user can label the disputed images in a table.
+fn takes_table(setup: &ModelSetup) -> bool {
+    setup.outputs.is_empty() && setup.model.has_probabilities()
+}
+
+/// The risks for which [`of`] chooses a cascade, before and after a table of labels has been filled in.
+pub(super) fn risks(runner: &Runner) -> Vec<f64> {
+    let mut request = runner.confirming.request.clone();
+    if !takes_table(runner.setup) {
+        return vec![request.search_loss()];
+    }
+    if let Some(terms) = &mut request.terms {
+        terms.counts_changes = true;
+    }
+    vec![request.search_loss(), CHANGES_PER_LOSS * request.lose]
+}
+
 fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
     let at = faster.labels.binary_search_by_key(&image, |(own, _)| *own).ok()?;
     Some(&faster.labels[at].1)
@@ -168,7 +188,9 @@ fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
 impl Steps {
     /// The students for a later search; `None` if there are none.
     pub(super) fn taught(&self) -> Option<Earlier> {
-        let students = self.trials.finished.iter().map(|trial| Student {
+        let finished = self.trials.finished.iter();
+        let best = finished.filter(|trial| !self.trials.spare_heads.contains(&trial.task));
+        let students = best.map(|trial| Student {
             weights: Some(trial.weights.clone()),
             ..trial.student.clone()
         });

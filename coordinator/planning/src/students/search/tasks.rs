@@ -33,7 +33,11 @@ pub(super) struct Trial {
 #[derive(Default)]
 pub(super) struct Trials {
     pub(super) finished: Vec<Trial>,
+    /// Finished ones that were not chosen, each with the µs of its net.
+    pub(super) untested: Vec<(Trial, f64)>,
     pub(super) stopped: Vec<Trial>,
+    /// The trainings of those among the finished that compete only because their tuned net does.
+    pub(super) spare_heads: Vec<TaskId>,
     pub(super) left_out: Vec<String>,
     /// Those that they have learned from.
     pub(super) images: u32,

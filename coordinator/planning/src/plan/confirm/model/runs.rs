@@ -210,6 +210,16 @@ impl<'a> Runner<'_, '_, 'a> {
         steps: Vec<CascadeStep>,
         images: Range<u32>,
     ) -> Result<Vec<Run<'a>>, Pending> {
+        self.try_part(steps, &images, images.clone())
+    }
+
+    /// The same on a part of the `whole` range. The runs on adjacent parts can be joined.
+    pub(crate) fn try_part(
+        &mut self,
+        steps: Vec<CascadeStep>,
+        whole: &Range<u32>,
+        images: Range<u32>,
+    ) -> Result<Vec<Run<'a>>, Pending> {
         let storages = vec![Storage::Files(Files::Source); steps.len()];
         let passes = steps
             .iter()
@@ -217,7 +227,7 @@ impl<'a> Runner<'_, '_, 'a> {
             .count();
         let step = ModelStep::Faster(FasterStep::Compare {
             steps,
-            groups: self.groups(&images),
+            groups: self.groups(whole),
             annotated: self.annotated(),
             by_class: self.is_by_class(),
             scores: false,

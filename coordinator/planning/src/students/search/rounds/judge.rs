@@ -147,7 +147,8 @@ impl Search<'_, '_, '_, '_> {
         });
     }
 
-    /// Keeps the students of the best cascade for each risk.
+    /// Keeps the students of the best cascade for each risk. Their heads stay too: the final choice knows the labels, the classes and
+    /// the user's limit, and may find a head better than its tuned net.
     pub(super) fn end(mut self, students: Vec<Judged>) -> Trials {
         self.report(&students);
         let ranked = self.ranked(&students, |_| 1.0);
@@ -157,9 +158,13 @@ impl Search<'_, '_, '_, '_> {
         let kept: BTreeSet<usize> = best.iter().flat_map(|own| own.students.clone()).collect();
         self.trials.speedup = self.speedup(&students);
         self.trials.hardly_decode = best.iter().all(|own| own.decoding < DECODING_MIN);
-        for (at, own) in students.into_iter().enumerate() {
-            let trial = own.trial;
+        for (at, own) in students.iter().enumerate() {
+            let trial = own.trial.clone();
+            let is_tuned_net = |&other: &usize| other > at && students[other].trial.student == trial.student;
             if kept.contains(&at) {
+                self.trials.finished.push(trial);
+            } else if kept.iter().any(is_tuned_net) {
+                self.trials.spare_heads.push(trial.task);
                 self.trials.finished.push(trial);
             } else {
                 self.trials.stopped.push(trial);
