@@ -1,7 +1,8 @@
 //! The samples of a prediction's rounds: how they are drawn, and which of them the planner still needs.
 
 pub use crate::task::round::{
-    AuditCounts, Course, Findings, Gate, Guess, Learned, Round, Sampling, Spent, Stage, Tally,
+    AuditCounts, Course, Crew, Findings, FittedHead, FrozenNet, Gate, Guess, Learned, ModelVariant, Round,
+    Sampling, Spent, Stage, StudentKind, Tally, VariantTrial,
 };
 pub use crate::task::round::{LeftOut, Usage};
 
@@ -54,6 +55,12 @@ pub fn for_planner(mut rounds: Vec<Round>, students: Option<&Students>) -> Vec<R
             .keep_classes(|class| protected.iter().any(|(other, _)| *other == class));
         if position < first_latest || is_proof_used {
             findings.scores = Vec::new();
+        }
+        // A head is fitted anew for other files.
+        if position < first_latest && matches!(stage, Stage::See(_) | Stage::Ask { head: Some(_), .. }) {
+            findings.guesses = Vec::new();
+            findings.classes = Vec::new();
+            findings.head = None;
         }
         // The proofs of version 0.4.0 are checked again in every run.
         if position < first_recent && matches!(stage, Stage::Prove(gate) if gate.sampling.is_some()) {

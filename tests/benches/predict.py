@@ -99,19 +99,41 @@ def scale(given: argparse.Namespace) -> Table:
     return "a model of one layer", ["seconds", "largest process, MiB"], rows
 
 
+def linked(given: argparse.Namespace, name: str, files: list[str]) -> argparse.Namespace:
+    """The same arguments for a source that has only these files."""
+    folder = given.scratch / f"{name}-files"
+    for file in files:
+        (folder / file).parent.mkdir(parents=True, exist_ok=True)
+        if not (folder / file).exists():
+            (folder / file).hardlink_to(given.source / file)
+    return argparse.Namespace(**{**vars(given), "source": folder})
+
+
 def faster(given: argparse.Namespace) -> Table:
     runs = [(lose, predicted(given, f"lose-{lose}", "--faster", "--lose", lose)) for lose in given.lose]
-    plain = predicted(given, "plain")
+    files = np.sort(pandas.read_parquet(runs[0][1].out)["file"].to_numpy())
+    checked = np.sort(np.random.default_rng(0).permutation(len(files))[: given.sample])
+    if len(checked) == len(files):
+        plain = predicted(given, "plain")
+        seconds = plain.cpu_seconds
+        label = "the model alone"
+    else:
+        plain = predicted(linked(given, "sample", list(files[checked])), "sample")
+        start = predicted(linked(given, "start", list(files[:1])), "start").cpu_seconds
+        seconds = start + (plain.cpu_seconds - start) * len(files) / len(checked)
+        label = f"the model alone, scaled up from {len(checked):,} random files"
     expected = plain.classes()
-    rows = [["the model alone", f"{plain.cpu_seconds:,.0f}", "1.0", "", "100.0", "0.00", "100.0"]]
+    rows = [[label, f"{seconds:,.0f}", "1.0", "", "100.0", "0.00", "100.0"]]
     for lose, run in runs:
-        own = run.classes()
+        own = run.classes()[checked]
         recall = min(np.mean(own[expected == name] == name) for name in set(expected))
         summary = run.summary()
-        figures = [plain.cpu_seconds / run.cpu_seconds, summary["faster"]["gain"]["speedup"], 100 * summary["steps"]["model"] / len(own)]
-        cells = [f"{run.cpu_seconds:,.0f}", *(f"{figure:.1f}" for figure in figures), f"{100 * np.mean(own != expected):.2f}", f"{100 * recall:.1f}"]
-        rows.append([f"`--faster --lose {lose}`", *cells])
-    return f"{len(expected):,} files", ["CPU seconds", "× as fast", "printed", "by the model, %", "changed, %", "lowest recall, %"], rows
+        figures = [seconds / run.cpu_seconds, summary["faster"]["gain"]["speedup"], 100 * summary["steps"]["model"] / len(files)]
+        changed = np.mean(own != expected)
+        margin = 1.96 * np.sqrt(changed * (1 - changed) / len(checked) * (1 - len(checked) / len(files)))
+        share = f"{100 * changed:.2f}" + (f" ± {100 * margin:.2f}" if margin else "")
+        rows.append([f"`--faster --lose {lose}`", f"{run.cpu_seconds:,.0f}", *(f"{figure:.1f}" for figure in figures), share, f"{100 * recall:.1f}"])
+    return f"{len(files):,} files", ["CPU seconds", "× as fast", "printed", "by the model, %", "changed, %", "lowest recall, %"], rows
 
 
 def columns(given: argparse.Namespace) -> Table:
@@ -144,6 +166,7 @@ def main() -> None:
     parser.add_argument("scratch", type=Path, help="a folder for the tables")
     parser.add_argument("--scaled", action="store_true", help="for `rate`: also decode at a smaller scale")
     parser.add_argument("--lose", nargs="+", default=["5%", "1%"], help="for `faster`")
+    parser.add_argument("--sample", type=int, help="for `faster`: the model alone answers only so many random files")
     parser.add_argument("--like", help="for `columns`: a build with students")
     parser.add_argument("--package", help="for `columns`: its package")
     parser.add_argument("--publish", metavar="CHAPTER")

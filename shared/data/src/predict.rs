@@ -13,6 +13,7 @@
 //! answers/   the rows, in Parquet files
 //! history    the rounds with their proofs, and the white of 16-bit images
 //! catalog    what the last finished run knew about each section
+//! features/  what a frozen net has seen in the images
 //! runs/      what the steps of a run pass on to each other
 //! ```
 
@@ -26,6 +27,7 @@ mod columns;
 mod corrections;
 mod doubts;
 mod draw;
+mod features;
 mod files;
 mod history;
 mod identity;
@@ -35,6 +37,7 @@ mod lock;
 mod parquet;
 mod partial;
 mod place;
+mod pool;
 mod publish;
 mod records;
 mod released;
@@ -61,14 +64,16 @@ pub use answer::{Fetch, Lane, Loaded, Reply, RoundFacts, Watcher};
 pub use cells::Cells;
 pub use coco::{CocoLabels, FULL_MASKS};
 pub use corrections::Correction;
+pub use features::{Features, store_frozen_net};
 pub use identity::identity_of_package;
 pub use lock::TableLock;
 pub use place::Place;
+pub use pool::{Pool, PoolImage};
 pub use publish::TableSummary;
 pub use released::{Earlier, keep_released_facts, released_identity};
 pub use request::{Nets, Request};
 pub use run::Run;
-pub use siblings::choose_sibling;
+pub use siblings::{adopt_features, choose_sibling};
 pub use source::{Listed, NameRange, Source, image_paths};
 pub use view::{Finding, KeptAnswer, KeptObject, View};
 pub use write::Counts;

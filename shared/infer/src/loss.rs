@@ -53,16 +53,19 @@ impl Difference {
     }
 }
 
-/// What a student learns of its model's prediction. A detector's near miss counts a little, so that the student is wary of it.
+/// What a student learns of its model's prediction.
 pub fn lesson(prediction: &Prediction, model: &Model) -> Result<Vec<f32>, Error> {
     if !model.kind.detects() {
         return Ok(probabilities(prediction, model)?.into());
     }
-    let share = prediction
-        .objects()
-        .first()
-        .map_or(0.0, |best| f64::from(best.score) / model.threshold);
-    Ok(vec![if share >= 1.0 { 1.0 } else { share as f32 / 2.0 }])
+    let best = prediction.objects().first().map(|best| best.score);
+    Ok(vec![lesson_of_detector(best, model)])
+}
+
+/// From the score of a detector's best object. A near miss counts a little, so that the student is wary of it.
+pub fn lesson_of_detector(best: Option<f32>, model: &Model) -> f32 {
+    let share = best.map_or(0.0, |score| f64::from(score) / model.threshold);
+    if share >= 1.0 { 1.0 } else { share as f32 / 2.0 }
 }
 
 /// A student's prediction in the form of its model's, and with a calibration also on its scale.

@@ -67,14 +67,16 @@ impl Model {
     /// Stands for what lessons, students and their proof depend on besides [`Model::identity`].
     pub fn decision_digest(&self) -> Digest {
         let has_threshold = self.answer() != Answer::Class || self.rules.abstains;
-        Digest::of_value(&(
+        let digest = Digest::of_value(&(
             "decision",
             has_threshold.then(|| format!("{:.12}", self.threshold)),
             &self.detected,
             self.rules.loss,
             // Even a model that takes any size has students of one size.
             [self.size.height, self.size.width],
-        ))
+        ));
+        let tolerance = self.rules.tolerance.map(rounded);
+        tolerance.map_or(digest, |tolerance| Digest::of_value(&(digest, tolerance)))
     }
 }
 
@@ -109,6 +111,7 @@ mod tests {
             ("threshold", json!(0.8), [false, true]),
             ("detected", json!([1]), [false, true]),
             ("rules", json!({"loss": "objects"}), [false, true]),
+            ("rules", json!({"tolerance": 0.1}), [false, true]),
             ("rules", json!({"scaled_jpeg": true}), [true, false]),
             ("std", json!([57.13, 1, 1]), [true, false]),
             ("bgr", json!(true), [true, false]),

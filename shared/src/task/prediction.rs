@@ -6,7 +6,8 @@
 //!                     └─ answer* ◀─── draw ◀───┘ while images lack an answer
 //! ```
 //!
-//! A turn is one pass through this loop. The first has the number 0.
+//! A turn is one pass through this loop. The first has the number 0. With `--faster`, students may be trained beside the answering, or a
+//! head fitted after it.
 
 use super::kind::{Facts, Kind};
 use super::{Guess, Outcome, Portion, PredictionTask};
@@ -40,8 +41,10 @@ pub enum PredictionStep {
     Draw { turn: u32, round: Box<RoundChoice> },
     /// Answers a share of those units. Gives `Answered`.
     Answer { turn: u32, portion: Portion },
-    /// Trains the student of one unit, in place of `Answer`. Gives `Done`. The round may end without it.
+    /// Trains one student, beside `Answer`. Gives `Done`. The round may end without it.
     Learn { turn: u32, course: u32 },
+    /// Fits a head to the model's answers so far, after `Answer`. Gives `Done`. The round may end without it.
+    Fit { turn: u32 },
     /// Writes a share of the table's files. Gives `Done` or `Damaged`.
     Write { turn: u32, portion: Portion },
     /// Records the table as finished, and deletes what is no longer needed. Gives `Published`.
@@ -73,7 +76,7 @@ pub enum RoundChoice {
         images: u64,
         /// Decides which images are drawn.
         seed: u64,
-        /// The expected time for one image.
+        /// The time that one worker is expected to take for an image.
         image_seconds: f64,
         /// The format in which images are taken from columns, if the request names any.
         values: Option<Format>,
@@ -108,6 +111,8 @@ pub enum PredictionOutcome {
     Drawn {
         /// The number of its units, which take about the same time.
         units: u32,
+        /// The number of students that are trained beside them.
+        courses: u32,
         /// The number of its images, without those in `shards`.
         images: u64,
         /// The number of archives and Parquet files in it whose images have not been counted.
@@ -147,8 +152,14 @@ pub enum Activity {
     Teach,
     /// They look for images that the student is unsure of.
     FindUnsure,
-    /// Each trains a student.
+    /// They answer a random sample while students are trained.
     Learn,
+    /// They compute features, and a head is then fitted.
+    See,
+    /// They answer the images that the head is least sure of, and the next is then fitted.
+    Ask,
+    /// They answer a random sample, which is timed.
+    Time,
     /// They answer a random sample for the proof.
     Prove,
 }
@@ -187,6 +198,9 @@ impl Activity {
             Activity::Teach => "answering a random sample for students to learn from",
             Activity::FindUnsure => "looking for images that the student is unsure of",
             Activity::Learn => "training students",
+            Activity::See => "computing features",
+            Activity::Ask => "answering the images that the student is least sure of",
+            Activity::Time => "timing a random sample",
             Activity::Prove => "answering a random sample for the proof",
         }
     }
@@ -195,7 +209,10 @@ impl Activity {
     pub fn of(stage: &Stage) -> Activity {
         match stage {
             Stage::Package | Stage::Model { .. } | Stage::Cascade(_) => Activity::Answer,
-            Stage::Teach { .. } => Activity::Teach,
+            Stage::Teach { .. } | Stage::Ask { head: None, .. } => Activity::Teach,
+            Stage::See(_) => Activity::See,
+            Stage::Ask { head: Some(_), .. } => Activity::Ask,
+            Stage::Compare(_) => Activity::Time,
             Stage::TeachUnsure(..) => Activity::FindUnsure,
             Stage::Learn(_) => Activity::Learn,
             Stage::Prove(_) => Activity::Prove,
@@ -208,7 +225,11 @@ impl PredictionStep {
         match found {
             PredictionOutcome::Done => matches!(
                 self,
-                Self::List { .. } | Self::Check { .. } | Self::Learn { .. } | Self::Write { .. }
+                Self::List { .. }
+                    | Self::Check { .. }
+                    | Self::Learn { .. }
+                    | Self::Fit { .. }
+                    | Self::Write { .. }
             ),
             PredictionOutcome::Divided { .. } => matches!(self, Self::Open),
             PredictionOutcome::Collected { sections, rounds, .. } => {
@@ -251,6 +272,7 @@ impl Kind for PredictionTask {
             PredictionStep::List { .. }
             | PredictionStep::Check { .. }
             | PredictionStep::Learn { .. }
+            | PredictionStep::Fit { .. }
             | PredictionStep::Write { .. } => PredictionOutcome::Done,
             PredictionStep::Collect { .. } => PredictionOutcome::Collected {
                 sections: 1,
@@ -265,6 +287,7 @@ impl Kind for PredictionTask {
             }),
             PredictionStep::Draw { .. } => PredictionOutcome::Drawn {
                 units: 1,
+                courses: 0,
                 images: 1,
                 shards: 0,
                 activity: Activity::Answer,
@@ -292,6 +315,7 @@ impl fmt::Display for PredictionTask {
             PredictionStep::Draw { turn, .. } => write!(f, "draw images, turn {turn}"),
             PredictionStep::Answer { turn, portion } => write!(f, "answer {}, turn {turn}", part(portion)),
             PredictionStep::Learn { turn, course } => write!(f, "train student {course}, turn {turn}"),
+            PredictionStep::Fit { turn } => write!(f, "fit the head, turn {turn}"),
             PredictionStep::Write { portion, .. } => write!(f, "write {} of the table", part(portion)),
             PredictionStep::Publish { .. } => f.write_str("publish the table"),
         }

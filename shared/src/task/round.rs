@@ -1,16 +1,18 @@
 //! The rounds in which a source becomes a table of answers. The planner chooses each, and workers report what they have found.
 
 mod audit;
+mod students;
 mod usage;
 
 pub use audit::{AuditCounts, Tally};
+pub use students::{FittedHead, FrozenNet, ModelVariant, StudentKind, VariantTrial};
 pub use usage::{LeftOut, Usage};
 
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
 use crate::format::Format;
 use crate::model::{Calibration, Model, is_sure};
-use crate::task::{Backbone, Lesson, TrainTask};
+use crate::task::{Backbone, Input, Lesson, TrainTask};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// What happens to the images of a round.
@@ -33,8 +35,19 @@ pub enum Stage {
     },
     /// The same for those that a student is unsure of. The others stay without an answer.
     TeachUnsure(Format, Gate),
-    /// Each unit trains one student. There are no images.
+    /// Each course trains one student. Meanwhile, other workers treat any images as in [`Stage::Teach`].
     Learn(Vec<Course>),
+    /// This net gives their features, and they become the pool. None is answered. A head is then fitted.
+    See(FrozenNet),
+    /// The model answers them, and their features are kept.
+    Ask {
+        /// The net that gives those.
+        frozen: FrozenNet,
+        /// With a head, the images are the first of its ranking, and not random. Its guesses are noted, and the next head is fitted.
+        head: Option<FittedHead>,
+    },
+    /// The model answers them, and these variants of it are timed beside it.
+    Compare(Vec<ModelVariant>),
     /// The model answers them, and the guesses of this student are noted.
     Prove(Gate),
     /// The student answers if it may, and otherwise the model does.
@@ -45,9 +58,12 @@ pub enum Stage {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Gate {
-    /// Its package.
+    /// Its file.
     pub student: ObjectRef,
-    /// What it reads.
+    /// What that holds.
+    #[serde(default, skip_serializing_if = "StudentKind::is_net")]
+    pub kind: StudentKind,
+    /// What a net reads.
     pub format: Format,
     /// The least confidence at which it answers.
     pub threshold: f32,
@@ -79,7 +95,7 @@ pub struct Course {
     pub task: TrainTask,
     /// Those of the training that it continues.
     pub weights: Option<ObjectRef>,
-    /// If this is set, only its head is fitted.
+    /// Set only by version 0.4.0, for the head of a pretrained net.
     pub backbone: Option<Backbone>,
     /// The budget, which decides the epochs.
     pub seconds: f64,
@@ -117,10 +133,18 @@ pub struct Learned {
 pub struct Findings {
     /// All that it has taken.
     pub seconds: f64,
+    /// The same by the wall clock, from the end of the round before. Only a whole round has it.
+    pub elapsed: f64,
+    /// The workers that have taken part.
+    pub crew: Crew,
     /// The images that have got an answer.
     pub answered: u64,
     /// The model's images, with their decoding.
     pub model: Spent,
+    /// The part of the model's time that was decoding.
+    pub model_decoding: f64,
+    /// The model's time by the wall clock, for each core or GPU. Other work on the machine makes it longer.
+    pub model_elapsed: f64,
     /// A student's images, with their decoding. Without a student, only the decoding for the lessons.
     pub student: Spent,
     /// Of files and columns.
@@ -141,12 +165,30 @@ pub struct Findings {
     pub lessons: Vec<Lesson>,
     /// See [`Stage::Learn`].
     pub students: Vec<Learned>,
+    /// See [`Stage::fits_head`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub head: Option<FittedHead>,
+    /// See [`Stage::Compare`]. A variant that cannot run is missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub variants: Vec<VariantTrial>,
     /// What the students of a package would have changed.
     #[serde(skip_serializing_if = "AuditCounts::is_empty")]
     pub audit: AuditCounts,
     /// For the summary of the run. A [`Round`] does not keep it.
     #[serde(skip_serializing_if = "Usage::is_empty")]
     pub usage: Usage,
+}
+
+/// Some worker processes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Crew {
+    /// Their number.
+    pub workers: u32,
+    /// The number of their GPUs, and of the cores of those that have none.
+    pub width: u32,
+    /// The GPUs among those.
+    pub gpus: u32,
 }
 
 /// The time for some images.
@@ -171,6 +213,51 @@ pub struct Round {
     pub listing: Digest,
     /// Until it has ended, only the time of its set-up.
     pub findings: Findings,
+}
+
+impl Stage {
+    /// The frozen net for which a head is fitted at the end of the round.
+    pub fn fits_head(&self) -> Option<FrozenNet> {
+        if let Stage::See(frozen)
+        | Stage::Ask {
+            frozen,
+            head: Some(_),
+        } = self
+        {
+            Some(*frozen)
+        } else {
+            None
+        }
+    }
+
+    /// The format of the lessons that the model's answers become.
+    pub fn lesson_format(&self) -> Option<Format> {
+        match self {
+            Stage::Teach { format, .. } | Stage::TeachUnsure(format, _) => Some(*format),
+            Stage::Learn(courses) => {
+                let Input::Format(format) = courses.first()?.task.input else {
+                    return None;
+                };
+                Some(format)
+            }
+            Stage::Package
+            | Stage::Model { .. }
+            | Stage::See(_)
+            | Stage::Ask { .. }
+            | Stage::Compare(_)
+            | Stage::Prove(_)
+            | Stage::Cascade(_) => None,
+        }
+    }
+
+    /// The student that takes part.
+    pub fn gate(&self) -> Option<&Gate> {
+        if let Stage::TeachUnsure(_, gate) | Stage::Prove(gate) | Stage::Cascade(gate) = self {
+            Some(gate)
+        } else {
+            None
+        }
+    }
 }
 
 impl Round {
@@ -221,7 +308,14 @@ impl Serialize for Guess {
 impl Findings {
     /// Whether the planner can calculate with them.
     pub(crate) fn is_plausible(&self) -> bool {
-        let times = [self.seconds, self.model.seconds, self.student.seconds];
+        let times = [
+            self.seconds,
+            self.elapsed,
+            self.model.seconds,
+            self.model_decoding,
+            self.model_elapsed,
+            self.student.seconds,
+        ];
         times.into_iter().all(f64::is_finite)
             && self.guesses.len() <= self.classes.len()
             && self.audit.is_plausible()
@@ -230,8 +324,14 @@ impl Findings {
     /// Adds those of the next unit.
     pub fn add(&mut self, more: Findings) {
         self.seconds += more.seconds;
+        self.elapsed += more.elapsed;
+        self.crew.workers = self.crew.workers.saturating_add(more.crew.workers);
+        self.crew.width = self.crew.width.saturating_add(more.crew.width);
+        self.crew.gpus = self.crew.gpus.saturating_add(more.crew.gpus);
         self.answered += more.answered;
         self.model.add(more.model);
+        self.model_decoding += more.model_decoding;
+        self.model_elapsed += more.model_elapsed;
         self.student.add(more.student);
         self.bytes_read += more.bytes_read;
         self.from_columns += more.from_columns;
@@ -241,6 +341,10 @@ impl Findings {
         self.scores.extend(more.scores);
         self.lessons.extend(more.lessons);
         self.students.extend(more.students);
+        self.head = more.head.or(self.head.take());
+        for trial in more.variants {
+            trial.add_to(&mut self.variants);
+        }
         self.audit.add(more.audit);
         self.usage.add(more.usage);
     }

@@ -42,19 +42,7 @@ def search(options, fields):
 def test_the_default_student_is_timm_s_net_with_a_fitted_head_and_needs_no_python(monkeypatch):
     tiny.photos("photos", 300)
     export(Wasteful(48))
-    net = timm.create_model("mobilenetv4_conv_small", bn_momentum=1.0)
-    pictures = np.stack([Image.open(file).resize((32, 32)) for file in sorted(Path("photos").glob("*/*"))[::3]])
-    pictures = torch.tensor(pictures).permute(0, 3, 1, 2) / 58 - 2
-    with torch.no_grad():
-        # Random weights scramble what they see. Far above zero, ReLU passes everything on.
-        for part in net.modules():
-            if isinstance(part, torch.nn.BatchNorm2d):
-                part.bias += 2
-        net(pictures)
-    cached = Path("hub/models--timm--mobilenetv4_conv_small.e2400_r224_in1k/snapshots/main")
-    cached.mkdir(parents=True)
-    safetensors.torch.save_file(net.state_dict(), cached / "model.safetensors")
-    monkeypatch.setenv("HF_HUB_CACHE", str(Path("hub").absolute()))
+    tiny.cache_mobilenet("photos", monkeypatch)
     spec = Path(run(f"find photos --faster --no-labels --lose 30% --protect none {MODEL} --spec-only").stdout.strip())
     spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = []\nepochs = 2\nint8 = false"))
     monkeypatch.setenv("IMGCALC_PYTHON", "/nowhere")

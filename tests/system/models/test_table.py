@@ -258,15 +258,26 @@ def test_a_table_has_one_white_and_an_error_for_an_infinite_value():
     assert np.exp([row["values"][0] for row in lines("t.jsonl")]) == pytest.approx([0.5, 0.525], abs=0.003)
 
 
-def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
-    tiny.photos("photos", 4000)
+@pytest.fixture
+def _on_one_core():
+    """With more cores, the model would finish before anything could pay."""
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {max(cores)})
+    yield
+    os.sched_setaffinity(0, cores)
+
+
+@pytest.mark.usefixtures("_on_one_core")
+def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound(monkeypatch):
+    tiny.photos("photos", 2400)
+    net = tiny.cache_mobilenet("photos", monkeypatch)
     save(Wasteful())
-    # No student is trained unless the model would take about a minute, so it gets 25 ms for an image on any machine.
+    # The model must be clearly slower than the frozen net, so it gets 25 ms for an image on any machine.
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
     session = onnxruntime.InferenceSession("model.onnx", options)
     seconds = min(timeit.repeat(lambda: session.run(None, {"x": np.zeros((8, 3, 32, 32), np.float32)}), timer=time.thread_time, number=1)) / 8
-    # A busy machine leaves the student only a few epochs, in which it cannot learn a small spot.
+    # The means of a frozen net do not show a small spot.
     save(Wasteful(16 * round(6 * (0.025 / seconds) ** 0.5), spot=16))
     Path("photos/bad.jpg").write_text("hello")
     line = f"predict photos {MODEL} --out t.jsonl --faster --lose 15% --protect red"
@@ -276,16 +287,50 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound():
     module = Wasteful(1, spot=16)
     before = np.array([tiny.CLASSES[module(tensor(row["file"])).argmax()] for row in rows])
     after = np.array([row["class"] for row in rows])
-    by_student = np.array([row["step"] != "model" for row in rows])
-    assert len(rows) == 4000 and by_student.sum() > 1000 and np.mean(before != after) <= 0.15, proof
+    by_student = np.array([row["step"] == "student" for row in rows])
+    assert len(rows) == 2400 and by_student.sum() > 800 and np.mean(before != after) <= 0.15, proof
     assert np.mean(after[before == "red"] == "red") >= 0.8 and np.mean((before != after)[~by_student]) < 0.01
     median = np.median([module(tensor(row["file"])).softmax(1).max().item() for row in rows[::10]])
     confidences = np.array([row["confidence"] for row in rows])
     assert proof["is_calibrated"] and 0.25 < np.mean(confidences >= median) < 0.75
     assert proof["classes"]["proofs"][1]["of"] == {"class": "red"}
+    assert summary["faster"]["gain"]["elapsed"]["devices"] == 1 and not list(Path().glob(".t.jsonl.imgcalc/pools/*/*"))
+
+    # The kept features are the channel means of timm's net.
+    block = min(Path().glob(".t.jsonl.imgcalc/features/*/*")).read_bytes()
+    kept = np.frombuffer(block[26 : 26 + 2 * 1152], np.float16)
+    pictures = np.stack([upright(row["file"]).resize((160, 160), Image.BILINEAR) for row in rows if row["step"] == "model"][:40])
+    stage = net.bn1(net.conv_stem((torch.tensor(pictures) / 255 - torch.tensor([0.485, 0.456, 0.406])).div(torch.tensor([0.229, 0.224, 0.225])).permute(0, 3, 1, 2)))
+    stages = [stage := blocks(stage) for blocks in net.blocks]
+    means = torch.cat([stages[nth].mean((2, 3)) for nth in (0, 1, 2, 4)], 1).detach().numpy()
+    assert any(np.allclose(own, kept, rtol=0.01, atol=0.01) for own in means)
+
     shutil.copy("photos/red/2.jpg", "photos/new.jpg")
     text = " ".join(run(line).stdout.split())
     assert "with 1 from this run" in text and "With 95 % certainty, at most 15 %" in text and "With all set-up" in text
     Path("photos/red/2.jpg").unlink()
     text = run(line).stdout
     assert "certainty" not in text and "Files have been deleted" in text
+
+
+@pytest.mark.usefixtures("_on_one_core")
+def test_faster_proves_scaled_decoding_for_a_model_without_students():
+    tiny.photos("small", 6)
+    Path("photos").mkdir()
+    large = [Path(f"{nth}.jpg") for nth in range(6)]
+    for file, source in zip(large, sorted(Path("small").glob("*/*")), strict=True):
+        Image.open(source).resize((2400, 1800), Image.BICUBIC).save(file)
+    # Nothing is tried unless the model would take 20 s.
+    seconds = min(timeit.repeat(lambda: Image.open(large[0]).load(), timer=time.thread_time, number=1))
+    count = max(1400, round(24 / seconds))
+    for nth in range(count):
+        Path(f"photos/{nth:05}.jpg").hardlink_to(large[nth % 6])
+    save(torch.nn.Sequential(torch.nn.AvgPool2d(8), torch.nn.Flatten()))
+    line = f"predict photos {MODEL} --kind embedder --out t.jsonl --faster --lose 5%"
+    (proof,) = ask(line)["faster"]["proofs"]
+    rows = lines("t.jsonl")
+    assert proof["variant"] == {"scaled_jpeg": True, "float16": False}
+    assert collections.Counter(row["step"] for row in rows)["scaled-jpeg"] > count / 2
+    for row in rows[::97]:
+        assert np.allclose(row["embedding"], avg_pool2d(tensor(row["file"]), 8).flatten(), atol=0.02)
+    assert "at most 5 % of the embeddings have a cosine similarity below 0.99" in " ".join(run(line).stdout.split())

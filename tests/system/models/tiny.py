@@ -4,6 +4,7 @@ from pathlib import Path
 
 import numpy as np
 import onnx
+import safetensors.torch
 import timm
 import torch
 import transformers
@@ -41,6 +42,24 @@ def classifier(folder, photos):
         optimiser.step()
     timm.models._hub.save_for_hf(module, folder, model_config={"label_names": names}, safe_serialization=True)
     return module.eval()
+
+
+def cache_mobilenet(photos, monkeypatch):
+    """Puts weights that see colours into the Hub's cache, in place of the pretrained ones."""
+    net = timm.create_model("mobilenetv4_conv_small", bn_momentum=1.0)
+    pictures = np.stack([Image.open(file).resize((32, 32)) for file in sorted(Path(photos).glob("*/*"), key=lambda file: int(file.stem))[:100]])
+    pictures = torch.tensor(pictures).permute(0, 3, 1, 2) / 58 - 2
+    with torch.no_grad():
+        # Random weights scramble what they see. Far above zero, ReLU passes everything on.
+        for part in net.modules():
+            if isinstance(part, torch.nn.BatchNorm2d):
+                part.bias += 2
+        net(pictures)
+    cached = Path("hub/models--timm--mobilenetv4_conv_small.e2400_r224_in1k/snapshots/main")
+    cached.mkdir(parents=True)
+    safetensors.torch.save_file(net.state_dict(), cached / "model.safetensors")
+    monkeypatch.setenv("HF_HUB_CACHE", str(Path("hub").absolute()))
+    return net.eval()
 
 
 def embedder(folder):

@@ -1,9 +1,14 @@
 //! Does the steps of a prediction. The data crate lists, reads and stores; this module runs the nets for it.
 
+mod fit;
+mod frozen;
 mod kept;
 mod lane;
+mod opinions;
 mod predictors;
+mod rivals;
 mod students;
+mod variants;
 mod watcher;
 
 pub use students::try_student;
@@ -16,6 +21,7 @@ use imgcalc_shared::model::Model;
 use imgcalc_shared::predict::{Course, Findings, Learned};
 use imgcalc_shared::task::{Failure, JobRun, Outcome, PredictionOutcome, PredictionStep, PredictionTask};
 use predictors::Predictors;
+use rivals::OpenRivals;
 use std::sync::Arc;
 use watcher::{AnswerWatcher, Meter, StopRequests};
 
@@ -32,7 +38,6 @@ pub struct Training<'a> {
     /// The place of the course in its round.
     pub place: usize,
     pub token: u64,
-    pub threads: u16,
 }
 
 /// What a process can use.
@@ -48,6 +53,9 @@ pub(crate) struct Resources {
 pub(super) struct Opened {
     run: Option<Run>,
     predictors: Option<Arc<Predictors>>,
+    rivals: OpenRivals,
+    /// The id of the latest round whose crew this process has joined.
+    joined_round: Option<u64>,
     meter: Meter,
 }
 
@@ -93,13 +101,28 @@ impl Opened {
                 // This tells the agent that the runner has started well, whatever an image may do to it.
                 observer.progress(&watcher::progress(0, 0, 0.0));
                 let nets = &run.request().nets;
-                self.predictors.take_if(|predictors| predictors.nets != *nets);
+                if self
+                    .predictors
+                    .take_if(|predictors| predictors.nets != *nets)
+                    .is_some()
+                {
+                    self.rivals = OpenRivals::default();
+                }
                 let open_lanes = |facts: &RoundFacts| {
                     let known = self.predictors.take();
                     let predictors = known
                         .map_or_else(|| Predictors::open(run.base(), nets, resources).map(Arc::new), Ok)?;
                     meter.count_gpus(predictors.pace.gpus);
-                    lane::open_all(self.predictors.insert(predictors), run.base(), facts)
+                    let predictors = self.predictors.insert(predictors);
+                    let rivals = self.rivals.of(facts, run.base(), predictors, resources)?;
+                    let is_new = self.joined_round.replace(facts.id) != Some(facts.id);
+                    lane::open_all(
+                        predictors,
+                        rivals,
+                        run.base(),
+                        facts,
+                        is_new && !facts.is_taken_over,
+                    )
                 };
                 run.answer(
                     turn,
@@ -123,7 +146,6 @@ impl Opened {
                         course,
                         place: place as usize,
                         token,
-                        threads: resources.threads,
                     };
                     let findings = Findings {
                         students: vec![learn(training, observer)?],
@@ -131,6 +153,18 @@ impl Opened {
                         ..Findings::default()
                     };
                     run.note_course(turn, place, findings)?;
+                }
+                Ok(PredictionOutcome::Done)
+            }
+            PredictionStep::Fit { turn } => {
+                if let Some(pool) = run.pool(turn)? {
+                    let features = self.rivals.features(run.base(), pool.frozen, pool.white)?;
+                    let findings = Findings {
+                        head: Some(fit::head(run.base(), &run.request().package, &pool, &features)?),
+                        seconds: meter.lap(),
+                        ..Findings::default()
+                    };
+                    run.note_course(turn, 0, findings)?;
                 }
                 Ok(PredictionOutcome::Done)
             }

@@ -10,7 +10,7 @@ use super::{JobPlan, JobProgress, JobState, Lookup};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::predict::{Round, Stage};
+use imgcalc_shared::predict::{Round, Stage, StudentKind};
 use imgcalc_shared::random::Random;
 use imgcalc_shared::task::{
     Activity, JobRun, Outcome, Portion, PredictionOutcome, PredictionStep, PredictionTask, RoundChoice,
@@ -19,7 +19,7 @@ use imgcalc_shared::task::{
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 
-/// Maximum number of turns in a run. One with students takes about a dozen.
+/// Maximum number of turns in a run. One with students takes up to about thirty.
 const TURNS_MAX: u32 = 64;
 /// Number of sections that one task checks.
 const SECTIONS_PER_CHECK: u32 = 8;
@@ -27,6 +27,10 @@ const SECTIONS_PER_CHECK: u32 = 8;
 const DATA_TASKS_MAX: u32 = 1024;
 /// Maximum number of students that one round trains.
 const COURSES_MAX: u32 = 16;
+/// From this number of loose images, a group first answers so many. Their time sizes the other tasks for its workers, which may have
+/// one core or eight GPUs.
+const TIMED_FROM: u64 = 8_192;
+const TIMED_IMAGES: u64 = 512;
 
 /// One run of a prediction.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -41,7 +45,7 @@ pub struct Prediction {
     pub values: Option<Format>,
     /// An estimate of the time for one image.
     pub image_seconds: f64,
-    /// The CPU time that the client has taken.
+    /// The CPU time that the client has taken, or its elapsed time if that is more.
     pub setup_seconds: f64,
 }
 
@@ -118,7 +122,7 @@ impl<'a, 'b> Planner<'a, 'b> {
                 let choice = if count.has_required_round {
                     RoundChoice::Required
                 } else {
-                    self.choose(turn, listing, count.open_images)
+                    self.choose(turn, listing, count)
                 };
                 has_answered |= self.round(turn, choice)? != Activity::Census;
                 continue;
@@ -169,26 +173,47 @@ impl<'a, 'b> Planner<'a, 'b> {
         Some((count, *listing))
     }
 
-    fn choose(&mut self, turn: u32, listing: Digest, open_images: u64) -> RoundChoice {
+    fn choose(&mut self, turn: u32, listing: Digest, count: TableCount) -> RoundChoice {
         let prediction = self.prediction;
-        let next = prediction.method.next(&self.rounds, listing, open_images);
+        let next = prediction.method.next(&self.rounds, listing, count.open_images);
+        let timed = self.rounds.iter().rev().map(|round| &round.findings);
+        let timed = timed
+            .into_iter()
+            .find(|findings| findings.crew.workers > 0 && findings.answered > 0);
+        let needs_timing = timed.is_none()
+            && turn == 0
+            && self.tasks_max > 1
+            && count.open_shards == 0
+            && count.open_images >= TIMED_FROM;
         let (images, values) = match &next.stage {
+            Stage::Package if needs_timing && prediction.values.is_none() => (TIMED_IMAGES, None),
             Stage::Package => (u64::MAX, prediction.values),
-            Stage::Cascade(gate) => (u64::MAX, prediction.values.and(Some(gate.format))),
-            Stage::Model { .. } => (u64::MAX, None),
-            Stage::Teach { .. } | Stage::TeachUnsure(..) | Stage::Learn(_) | Stage::Prove(_) => {
-                (next.images, None)
+            Stage::Cascade(gate) if gate.kind == StudentKind::Net => {
+                (u64::MAX, prediction.values.and(Some(gate.format)))
             }
+            Stage::Model { .. } | Stage::Cascade(_) => (u64::MAX, None),
+            Stage::Teach { .. }
+            | Stage::TeachUnsure(..)
+            | Stage::Learn(_)
+            | Stage::See(_)
+            | Stage::Ask { .. }
+            | Stage::Compare(_)
+            | Stage::Prove(_) => (next.images, None),
         };
+        let image_seconds = timed.map_or(prediction.image_seconds, |findings| {
+            let measured = (findings.model.seconds + findings.student.seconds) / findings.answered as f64;
+            let seconds = if next.seconds > 0.0 {
+                next.seconds
+            } else {
+                measured
+            };
+            seconds * f64::from(findings.crew.workers) / f64::from(findings.crew.width.max(1))
+        });
         RoundChoice::Planned {
             stage: next.stage,
             images,
             seed: Random::new(prediction.run.number.get(), &format!("turn {turn}")).next(),
-            image_seconds: if next.seconds > 0.0 {
-                next.seconds
-            } else {
-                prediction.image_seconds
-            },
+            image_seconds,
             values,
             setup_seconds: std::mem::take(&mut self.uncounted_seconds),
         }
@@ -199,17 +224,22 @@ impl<'a, 'b> Planner<'a, 'b> {
             turn,
             round: choice.into(),
         };
-        let &PredictionOutcome::Drawn { units, activity, .. } = self.single("choosing images", draw)? else {
+        let &PredictionOutcome::Drawn {
+            units,
+            courses,
+            activity,
+            ..
+        } = self.single("choosing images", draw)?
+        else {
             return self.unexpected();
         };
-        if activity == Activity::Learn {
-            let courses = (0..units.min(COURSES_MAX)).map(|course| PredictionStep::Learn { turn, course });
-            self.step(activity.in_words(), courses)?;
-        } else {
-            self.divided(activity.in_words(), units, |portion| PredictionStep::Answer {
-                turn,
-                portion,
-            })?;
+        let courses = (0..courses.min(COURSES_MAX)).map(|course| PredictionStep::Learn { turn, course });
+        let answers = self
+            .portions(units)
+            .map(|portion| PredictionStep::Answer { turn, portion });
+        self.step(activity.in_words(), courses.chain(answers))?;
+        if matches!(activity, Activity::See | Activity::Ask) {
+            self.step("fitting the student", [PredictionStep::Fit { turn }])?;
         }
         Some(activity)
     }
@@ -249,16 +279,20 @@ impl<'a, 'b> Planner<'a, 'b> {
         units: u32,
         step: impl Fn(Portion) -> PredictionStep,
     ) -> Option<Vec<&'b PredictionOutcome>> {
-        let Some(count) = NonZeroU32::new(units.min(self.tasks_max)) else {
+        if units == 0 {
             return Some(Vec::new());
-        };
-        self.step(
-            words,
-            (0..count.get()).map(|index| step(Portion { index, count })),
-        )
+        }
+        self.step(words, self.portions(units).map(step))
     }
 
-    /// Plans the tasks of a step, and returns their outcomes once all have ended. Only trainings may fail.
+    fn portions(&self, units: u32) -> impl Iterator<Item = Portion> + use<> {
+        let count = NonZeroU32::new(units.min(self.tasks_max));
+        count
+            .into_iter()
+            .flat_map(|count| (0..count.get()).map(move |index| Portion { index, count }))
+    }
+
+    /// Plans the tasks of a step, and returns their outcomes once all have ended. Only trainings and fits may fail.
     fn step(
         &mut self,
         words: &str,
@@ -272,7 +306,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let mut is_running = false;
         let mut has_failed = false;
         for step in steps {
-            let may_fail = matches!(step, PredictionStep::Learn { .. });
+            let may_fail = matches!(step, PredictionStep::Learn { .. } | PredictionStep::Fit { .. });
             let task = Task::Prediction(PredictionTask {
                 run: self.prediction.run.clone(),
                 step,

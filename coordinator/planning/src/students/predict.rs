@@ -1,63 +1,60 @@
-//! Chooses the rounds of `imgcalc predict --faster`. Every answer of the model is kept, so only training and students' time can be wasted.
+//! Chooses the rounds of `imgcalc predict --faster`. Every answer of the model is kept, so only learning and students' time can be wasted.
 //!
 //! ```text
-//! timed sample ─▶ lessons ─▶ students ─┬▶ fresh random sample ─▶ guard, with further samples ─▶ the rest
-//!                              ▲       │
-//!                              └─ unsure images
+//!               ┌▶ variants of the model ────────────────────┐
+//! timed sample ─┼▶ features ─▶ head ⇄ least sure images ─────┼▶ the fastest ─▶ fresh random sample ─▶ guard ─▶ the rest
+//!               └▶ lessons ─▶ small net ⇄ unsure images ─────┘
 //! ```
 //!
-//! Wherever students cannot pay, the model answers the rest. The rounds do not depend on the number of workers.
+//! Wherever none can pay, the model answers the rest. Times are seconds of one core or GPU. A step for which all workers wait costs its
+//! time on each of them.
 
 mod audit;
 mod courses;
+mod curve;
 mod guesses;
+mod head;
 mod proof;
+mod small_net;
 #[cfg(test)]
 mod tests;
+mod times;
+mod variants;
 
 pub use audit::alarm;
 pub use proof::Proof;
+pub use times::Gain;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::predict::{Gate, Round, Sampling, Spent, Stage};
+use imgcalc_shared::predict::{FrozenNet, Gate, Round, Sampling, Stage, StudentKind};
 use serde::{Deserialize, Serialize};
 
 use crate::confirm::model::ModelSetup;
 use crate::confirm::recall::{Recalls, Suspect};
 use crate::students::Student;
-use courses::Taught;
 
-/// The shares of the images in the timed sample, in the first lessons and in each round of unsure ones, with the least and most images.
+/// The shares of the images in the timed sample, with the least and most images. It is also the validation of a small net, which
+/// competes with a head only in a large folder.
 const TIMED: Sample = Sample(0.015, 128, 2_048);
-const LESSONS: Sample = Sample(0.04, 384, 8_000);
-const UNSURE: Sample = Sample(0.05, 128, 6_000);
-/// Students must promise at least this gain before any is trained.
+const TIMED_FOR_HEAD: Sample = Sample(0.005, 128, 2_048);
+/// The fewest images that a student learns from.
+const LESSONS_MIN: u64 = 384;
+/// Nothing is tried if the model needs less for all images, by the wall clock.
+const ELAPSED_MIN: f64 = 20.0;
+/// Students must promise at least this gain before any learns.
 const HOPE_MIN: f64 = 1.5;
 /// The least share of the images that the model is expected to answer beside them.
 const MODEL_SHARE_MIN: f64 = 0.05;
 /// A detector's students cannot gain enough if fewer images are empty.
 const EMPTY_MIN: f64 = 1.0 / 3.0;
-/// The first trainings may take this share of the model's time for all images, and all work that may be in vain this share.
-const FIRST_BUDGET: f64 = 0.04;
+/// All work that may be in vain may take this share of the model's time for all images.
 const RISK_MAX: f64 = 0.15;
-/// A further training may take this share of the time that the model would still need.
-const NEXT_BUDGET: f64 = 0.25;
-/// A training takes at least so many seconds. It takes at most the next number, or the model's time for so many images, because the
-/// other workers wait for it.
-const SECONDS_MIN: f64 = 2.0;
-const SECONDS_MAX: f64 = 100.0;
-const WAITED_IMAGES: f64 = 1_000.0;
-const TRAININGS_MAX: usize = 3;
-/// A student searches for unsure images for at most this share of the model's time for all.
-const SEARCH_BUDGET: f64 = 0.02;
 /// A proof's sample grows only while the student takes at most this share of that time on it.
 const PROOF_BUDGET: f64 = 0.06;
-/// Maximum number of images in one search for unsure ones. The student's validation cannot set the threshold for a smaller share.
-const SEARCHED_MAX: f64 = 120_000.0;
 /// A proof's first sample stops growing with the source once it may hold this number of changes, which uses nine tenths of the limit, or
 /// once it has this number of images.
 const FIRST_SAMPLE_CHANGES: f64 = 400.0;
@@ -66,8 +63,29 @@ const FIRST_SAMPLE_IMAGES: f64 = 100_000.0;
 const PROOF_IMAGES_MAX: u64 = 250_000;
 /// A cascade must take at most this share of the model's time.
 const WORTHWHILE: f64 = 0.9;
+/// Why a model gets no students.
+pub const NO_STUDENTS: &str = "they serve only classifiers, and detectors with --loss images";
 
 struct Sample(f64, u64, u64);
+
+/// A student that is ready for its proof.
+struct Candidate {
+    gate: Gate,
+    /// The share of the open images that it is expected to leave to the model.
+    model_share: f64,
+    /// For an open image, with that share.
+    seconds: f64,
+    /// The size of its proof's first sample.
+    proof_images: u64,
+}
+
+/// How far one kind of student has come.
+enum Progress {
+    Needs(Next),
+    Ready(Candidate),
+    /// With the reason, unless that needs no word.
+    Out(String),
+}
 
 /// What the user allows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -85,9 +103,11 @@ pub struct Limits {
 pub struct Job<'a> {
     pub setup: &'a ModelSetup,
     pub limits: &'a Limits,
-    /// Those that compete, and a format that serves them all.
+    /// The small nets that compete, and a format that serves them all.
     pub students: &'a [Student],
     pub format: Format,
+    /// The net for a head, if the model is slow enough and there are weights.
+    pub frozen: Option<FrozenNet>,
     /// See [`Round::listing`].
     pub listing: Digest,
     /// The number of files without a row.
@@ -96,22 +116,13 @@ pub struct Job<'a> {
     pub rounds: &'a [Round],
 }
 
-/// A round, on so many of the files without a row. They must be drawn at random.
+/// A round, on so many of the files without a row. They must be drawn at random, unless the stage has a ranking.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Next {
     pub stage: Stage,
     pub images: u64,
-    /// About what one takes; 0 if that is not known.
+    /// About what one takes on a core or GPU; 0 if that is not known.
     pub seconds: f64,
-}
-
-/// The time of all rounds under some limits. The field names are part of the public interface.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Gain {
-    pub seconds: f64,
-    /// What the model alone would have taken for the same images, from its time on the random samples.
-    pub model_seconds: f64,
-    pub speedup: f64,
 }
 
 impl Sample {
@@ -153,12 +164,11 @@ impl<'a> Job<'a> {
         ) {
             return self.after(proof);
         }
-        let least = self.proof_images()
-            + if self.best().is_some() {
-                0
-            } else {
-                TIMED.1 + LESSONS.1
-            };
+        let has_student = self
+            .rounds
+            .iter()
+            .any(|round| !round.findings.students.is_empty());
+        let least = self.proof_images() + if has_student { 0 } else { TIMED.1 + LESSONS_MIN };
         if self.current().next().is_none() && self.open < 2 * least {
             return self.by_model(&format!(
                 "students and their proof need at least {} images without an answer, and there are {}",
@@ -172,41 +182,55 @@ impl<'a> Job<'a> {
                 self.proof_images()
             ));
         }
-        let has_trained = self.current().any(|round| matches!(round.stage, Stage::Learn(_)));
-        match self.best() {
-            Some(best) => self.with(&best),
-            None if has_trained => self.by_model("no student could be trained"),
-            None => self.before_students(),
-        }
-    }
-
-    /// With so many seconds that no round has counted. `None` unless the model has answered any image under these limits.
-    pub fn gain(&self, more: f64) -> Option<Gain> {
-        let has_limits = |round: &Round| round.limits == Some(self.limits.digest());
-        let has_student = self
-            .rounds
-            .iter()
-            .any(|round| has_limits(round) && matches!(round.stage, Stage::Prove(_)));
-        // A student that was trained under other limits is part of the set-up.
-        let is_training = |round: &Round| {
+        let is_sample = |stage: &Stage| {
             matches!(
-                round.stage,
-                Stage::Teach { .. } | Stage::TeachUnsure(..) | Stage::Learn(_)
+                stage,
+                Stage::Teach { .. } | Stage::Compare(_) | Stage::Ask { head: None, .. }
             )
         };
-        let own = || {
-            self.rounds
-                .iter()
-                .filter(|round| has_limits(round) || has_student && is_training(round))
+        if self
+            .current()
+            .any(|round| is_sample(&round.stage) && round.findings.answered == 0)
+        {
+            return self.by_model("no image of a random sample could be used");
+        }
+        if self.model_seconds() == 0.0 {
+            return self.timed_sample();
+        }
+        if self.plain_seconds() < ELAPSED_MIN * self.width() && !has_student {
+            return self.by_model(&self.too_short_in_words());
+        }
+        let mut best: Option<Candidate> = None;
+        let mut reason = String::new();
+        let kinds = [Job::with_variant, Job::with_head, Job::with_small_net];
+        for progress in kinds {
+            match progress(self, best.as_ref()) {
+                Progress::Needs(next) => return next,
+                Progress::Ready(ready) => {
+                    if ready.seconds > WORTHWHILE * self.model_seconds() {
+                        reason = unsure_in_words(ready.model_share);
+                    } else if best.as_ref().is_none_or(|best| ready.seconds < best.seconds) {
+                        best = Some(ready);
+                    }
+                }
+                Progress::Out(why) if why.is_empty() => {}
+                Progress::Out(why) => reason = why,
+            }
+        }
+        let Some(best) = best else {
+            return self.by_model(&reason);
         };
-        let seconds = more + own().map(|round| round.findings.seconds).sum::<f64>();
-        let answered: u64 = own().map(|round| round.findings.answered).sum();
-        let model_seconds = answered as f64 * self.model_seconds();
-        (model_seconds > 0.0).then(|| Gain {
-            seconds,
-            model_seconds,
-            speedup: model_seconds / seconds,
-        })
+        let sampling = Some(Sampling {
+            files: self.open,
+            is_for_repair: false,
+        });
+        self.sample(
+            Stage::Prove(Gate {
+                sampling,
+                ..best.gate
+            }),
+            best.proof_images,
+        )
     }
 
     /// That of each round in which a student has answered under these limits.
@@ -256,33 +280,6 @@ impl<'a> Job<'a> {
         self.open + self.current().map(|round| round.findings.answered).sum::<u64>()
     }
 
-    /// For an image. Those that a student was unsure of are no random sample.
-    fn model_seconds(&self) -> f64 {
-        let mut spent = Spent::default();
-        for round in self.rounds {
-            if matches!(
-                round.stage,
-                Stage::Teach { .. } | Stage::Prove(_) | Stage::Model { .. }
-            ) {
-                spent.add(round.findings.model);
-            }
-        }
-        spent.each()
-    }
-
-    /// What the model would take for [`Job::images`].
-    fn plain_seconds(&self) -> f64 {
-        self.images() as f64 * self.model_seconds()
-    }
-
-    /// What students take for an image before their net runs.
-    fn decoding_seconds(&self) -> f64 {
-        let mut spent = Spent::default();
-        self.random_lessons()
-            .for_each(|round| spent.add(round.findings.student));
-        spent.each()
-    }
-
     /// The first of these rounds is the students' validation.
     fn random_lessons(&self) -> impl Iterator<Item = &'a Round> + use<'a> {
         let wanted = self.format;
@@ -300,10 +297,6 @@ impl<'a> Job<'a> {
         best.max(8.0 / lose).max(100.0) as u64
     }
 
-    fn budget(&self, seconds: f64) -> f64 {
-        seconds.min(SECONDS_MAX.max(WAITED_IMAGES * self.model_seconds()))
-    }
-
     fn by_model(&self, why: &str) -> Next {
         self.sample(Stage::Model { why: why.into() }, self.open)
     }
@@ -317,47 +310,59 @@ impl<'a> Job<'a> {
         }
     }
 
-    fn before_students(&self) -> Next {
-        let teach = |sample: Sample, tries_flips: bool| {
-            let format = self.format;
-            self.sample(Stage::Teach { format, tries_flips }, sample.of(self.open))
-        };
-        let rounds: Vec<&Round> = self.random_lessons().collect();
-        if self.current().any(|round| round.findings.answered == 0) {
-            return self.by_model("no image of a random sample could be used");
+    fn timed_sample(&self) -> Next {
+        if !self.setup.model.takes_students() {
+            return self.sample(Stage::Compare(Vec::new()), TIMED.1);
         }
-        if rounds.is_empty() {
-            return teach(TIMED, false);
-        }
-        let classes: Vec<&[u16]> = rounds
-            .iter()
-            .flat_map(|round| &round.findings.classes)
-            .map(Vec::as_slice)
-            .collect();
-        match self.obstacle(&classes, rounds.len() > 1) {
-            Some(why) => self.by_model(&why),
-            None if rounds.len() == 1 => teach(LESSONS, true),
-            None => self
-                .first_courses(self.budget(FIRST_BUDGET * self.plain_seconds() / self.students.len() as f64)),
-        }
+        self.teach(
+            if self.frozen.is_some() {
+                TIMED_FOR_HEAD
+            } else {
+                TIMED
+            },
+            false,
+        )
     }
 
-    /// Why students cannot pay, if the model's times and its classes on random images show that.
-    fn obstacle(&self, classes: &[&[u16]], has_lessons: bool) -> Option<String> {
+    fn teach(&self, sample: Sample, tries_flips: bool) -> Next {
+        let format = self.format;
+        self.sample(Stage::Teach { format, tries_flips }, sample.of(self.open))
+    }
+
+    fn too_short_in_words(&self) -> String {
+        if self.students.is_empty() {
+            return NO_STUDENTS.into();
+        }
+        format!(
+            "the model takes only about {:.0} s for all images, which is too little to train a student",
+            self.plain_seconds() / self.width()
+        )
+    }
+
+    /// The model's classes on all random images that students have learned from.
+    fn random_classes(&self) -> Vec<&'a [u16]> {
+        let is_random =
+            |round: &&Round| matches!(round.stage, Stage::Teach { .. } | Stage::Ask { head: None, .. });
+        let rounds = self.rounds.iter().filter(is_random);
+        Vec::from_iter(
+            rounds
+                .flat_map(|round| &round.findings.classes)
+                .map(Vec::as_slice),
+        )
+    }
+
+    /// Why a student cannot pay, if the model's time and its classes on random images show that. The student takes at least
+    /// `student_seconds` for an image, and still needs so many lessons.
+    fn obstacle(&self, student_seconds: f64, lessons: u64) -> Option<String> {
         let model = self.model_seconds();
         let plain = self.plain_seconds();
-        let decoding = self.decoding_seconds();
-        if FIRST_BUDGET * plain < SECONDS_MIN {
-            return Some(format!(
-                "the model takes only about {plain:.0} s for all images, which is too little to train a student"
-            ));
-        }
-        if model < HOPE_MIN * (decoding + MODEL_SHARE_MIN * model) {
+        if model < HOPE_MIN * (student_seconds + MODEL_SHARE_MIN * model) {
             return Some(format!(
                 "a student would take {:.0} % of the model's time just to decode an image",
-                100.0 * decoding / model
+                100.0 * student_seconds / model
             ));
         }
+        let classes = self.random_classes();
         let empty = classes.iter().filter(|own| own.is_empty()).count() as f64 / classes.len() as f64;
         if self.setup.model.kind.detects() && empty < EMPTY_MIN {
             return Some(format!(
@@ -365,82 +370,18 @@ impl<'a> Job<'a> {
                 100.0 * empty
             ));
         }
-        let lessons = if has_lessons { 0 } else { LESSONS.of(self.open) };
-        let rare = proof::rarest(self, classes).filter(|_| has_lessons);
+        let rare = proof::rarest(self, &classes).filter(|_| lessons == 0);
         let proved = rare
             .as_ref()
             .map_or(0, |rare| rare.sample)
             .max(self.proof_images());
         let rest = self.open.saturating_sub(lessons + proved) as f64;
-        let hoped = (1.0 + FIRST_BUDGET) * plain - rest * ((1.0 - MODEL_SHARE_MIN) * model - decoding);
+        let hoped = (1.0 + small_net::FIRST_BUDGET) * plain
+            - rest * ((1.0 - MODEL_SHARE_MIN) * model - student_seconds);
         (plain < HOPE_MIN * hoped).then(|| match rare.filter(|rare| rare.sample == proved) {
             Some(rare) => rare.in_words(),
             None => "the model would have to answer most of the images for lessons and for the proof".into(),
         })
-    }
-
-    /// After a training, or on further files.
-    fn with(&self, best: &Taught) -> Next {
-        let model = self.model_seconds();
-        let plain = self.plain_seconds();
-        let open = self.open as f64;
-        // The unsure images that the model has answered are among the student's share.
-        let is_unsure = |round: &&Round| matches!(round.stage, Stage::TeachUnsure(..));
-        let asked: u64 = self
-            .current()
-            .filter(is_unsure)
-            .map(|round| round.findings.answered)
-            .sum();
-        let left = (best.model_share * open - asked as f64).max(0.0);
-        let budget = self.budget(NEXT_BUDGET * left * model);
-        if matches!(
-            self.current().last().map(|round| &round.stage),
-            Some(Stage::TeachUnsure(..))
-        ) {
-            return self.further_course(best, budget.max(SECONDS_MIN));
-        }
-        let spent: f64 = self
-            .current()
-            .map(|round| round.findings.seconds - round.findings.model.seconds)
-            .sum();
-        let saving = open * (model - best.seconds);
-        // What is all but sure to be saved may be spent on learning too.
-        let room = RISK_MAX * plain + 0.5 * saving.max(0.0) - spent;
-        let trainings = self
-            .current()
-            .filter(|round| matches!(round.stage, Stage::Learn(_)))
-            .count();
-        let wanted = UNSURE.of(self.images()).min((left / 2.0) as u64);
-        if trainings < TRAININGS_MAX
-            && best.has_improved
-            && wanted >= UNSURE.1
-            && budget >= SECONDS_MIN
-            && budget + SEARCH_BUDGET * plain <= room
-        {
-            let searched = (SEARCH_BUDGET * plain / best.student_seconds)
-                .min(open)
-                .min(SEARCHED_MAX);
-            let share = (wanted as f64 / searched).min(best.model_share);
-            return Next {
-                stage: Stage::TeachUnsure(self.format, best.gate_for(share)),
-                images: searched as u64,
-                seconds: best.student_seconds + share * model,
-            };
-        }
-        if best.seconds > WORTHWHILE * model {
-            return self.by_model(&unsure_in_words(best.model_share));
-        }
-        let sampling = Some(Sampling {
-            files: self.open,
-            is_for_repair: false,
-        });
-        self.sample(
-            Stage::Prove(Gate {
-                sampling,
-                ..best.gate_for(0.0)
-            }),
-            self.proof_images(),
-        )
     }
 
     fn after(&self, proof: Proof) -> Next {
@@ -474,6 +415,14 @@ impl<'a> Job<'a> {
             if let Some((more, _)) = needs.repair.filter(|(more, _)| can_draw(*more)) {
                 return self.sample(proof.further(true), more);
             }
+        }
+        if let StudentKind::Variant(variant) = proof.gate.kind
+            && (!pays(proof.model_share)
+                || !self.setup.model.has_probabilities() && !proof.gate.deferred.is_empty())
+        {
+            return self.by_model(&format!(
+                "a random sample does not show that {variant} keeps the limits"
+            ));
         }
         if !pays(proof.model_share) {
             let suspect = proof

@@ -138,6 +138,7 @@ impl Group {
                 })
             }
             PredictionStep::Draw { .. } => PredictionOutcome::Drawn {
+                courses: 0,
                 units: self.units,
                 images,
                 shards: 0,

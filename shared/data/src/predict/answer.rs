@@ -16,7 +16,7 @@ mod window;
 
 use super::draw::Drawn;
 use super::files::Files;
-use super::round::UnitProgress;
+use super::round::{UnitProgress, Wanted};
 use super::row::Stamper;
 use super::row_file::UnitNote;
 use super::{KeptAnswer, Run};
@@ -27,6 +27,7 @@ use crashes::Caution;
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::predict::{Course, Findings, Stage, Usage};
 use imgcalc_shared::task::{Failure, FailureClass, Portion, PredictionOutcome};
+use imgcalc_shared::training::Net;
 use rayon::prelude::*;
 use std::num::NonZeroU16;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,7 +40,11 @@ const REQUESTS_OF_LANE: usize = 64;
 const REQUESTS: [usize; 2] = [192, 512];
 
 /// What lanes need to know about a round.
+#[derive(Clone)]
 pub struct RoundFacts {
+    pub id: u64,
+    /// Whether another process has worked on the task's part of it, so that this one only takes its place.
+    pub is_taken_over: bool,
     pub stage: Stage,
     /// The level of 16-bit images that becomes white. Without one, each image decides for itself.
     pub white: Option<NonZeroU16>,
@@ -95,7 +100,7 @@ pub struct Loaded {
     pub file: Option<Result<Bytes, String>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Reply {
     pub answer: Result<KeptAnswer, String>,
     pub is_by_student: bool,
@@ -118,6 +123,15 @@ struct Pipeline<'a> {
 }
 
 impl Loaded {
+    /// That of its file, if it has been read.
+    pub fn checksum(&self) -> Option<u64> {
+        Some(checksum(self.file.as_ref()?.as_ref().ok()?))
+    }
+
+    pub(super) fn wanted(&self) -> Wanted {
+        Wanted::Image(self.item.clone(), self.offset)
+    }
+
     /// Whether it is among this share of all images. Only its name decides, so a resumed run draws the same.
     pub fn is_drawn(&self, share: f64) -> bool {
         (checksum(self.item.name.as_bytes()) as f64) < share * u64::MAX as f64
@@ -129,7 +143,7 @@ fn stopped() -> Failure {
 }
 
 impl Run {
-    fn drawn(&self, turn: u32) -> anyhow::Result<Arc<Drawn>> {
+    pub(super) fn drawn(&self, turn: u32) -> anyhow::Result<Arc<Drawn>> {
         self.record(&format!("drawn-{turn}"))
             .or_else(|error| self.fence().and(Err(error)))
     }
@@ -163,13 +177,16 @@ impl Run {
                 .install(|| units.map(of_unit).collect::<anyhow::Result<Vec<_>>>())
         };
         let work = || {
-            let mut units = progress(drawn.is_continued || attempt.is_repeated())?;
+            let is_taken_over = drawn.is_continued || attempt.is_repeated();
+            let mut units = progress(is_taken_over)?;
             let next = units
                 .iter()
                 .find(|(_, progress)| !progress.is_done)
                 .map(|(unit, progress)| (*unit, progress.images));
             let mut lanes = match plan.stage().filter(|_| next.is_some()) {
                 Some(stage) => open_lanes(&RoundFacts {
+                    id: plan.id,
+                    is_taken_over,
                     stage: stage.clone(),
                     white: plan.white,
                     has_full_masks: self.place.is_coco(),
@@ -206,26 +223,26 @@ impl Run {
         outcome
     }
 
-    /// A training of this turn's round; `None` if it is done.
+    /// A training of this turn's round; `None` if it is done, or if version 0.4 has planned it for a pretrained net.
     pub fn course(&self, turn: u32, course: u32) -> anyhow::Result<Option<Course>> {
         let plan = &self.drawn(turn)?.plan;
-        let Some(Stage::Learn(courses)) = plan.stage() else {
-            bail!("the round has no trainings")
-        };
-        let is_done = plan.progress(&self.base, course as usize)?.is_done;
-        let course = courses
-            .get(course as usize)
-            .context("the round has fewer trainings")?;
-        Ok((!is_done).then(|| course.clone()))
+        let unit = plan.units.len() + course as usize;
+        let course = plan.courses().get(course as usize);
+        let course = course.context("the round has fewer trainings")?;
+        let is_due =
+            matches!(course.task.net, Net::Plain { .. }) && !plan.progress(&self.base, unit)?.is_done;
+        Ok(is_due.then(|| course.clone()))
     }
 
+    /// Notes a training. The fit of a head counts as training 0.
     pub fn note_course(&self, turn: u32, course: u32, findings: Findings) -> anyhow::Result<()> {
+        let drawn = &*self.drawn(turn)?;
         let note = UnitNote {
             images: 0,
             is_last: true,
             findings,
         };
-        self.save_rows(&*self.drawn(turn)?, (course as usize, 0), &[], note)
+        self.save_rows(drawn, (drawn.plan.units.len() + course as usize, 0), &[], note)
             .map(drop)
     }
 }

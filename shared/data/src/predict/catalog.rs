@@ -126,6 +126,8 @@ pub(super) struct RunFacts {
     /// The number of rounds that the planner has got in earlier turns.
     pub(super) reported_rounds: usize,
     pub(super) has_had_census: bool,
+    /// When this run's latest round has ended.
+    pub(super) round_ended_ms: Option<u64>,
     /// The time of the census, until a round counts it.
     pub(super) census_seconds: f64,
     pub(super) bytes_read: u64,

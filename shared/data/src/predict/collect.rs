@@ -273,9 +273,16 @@ impl Run {
             return Ok(());
         };
         let bears_gaps = is_plain(&round.stage)
-            || is_of_this_run && matches!(round.stage, Stage::Learn(_) | Stage::Cascade(_));
+            || is_of_this_run
+                && (matches!(round.stage, Stage::Learn(_) | Stage::Cascade(_))
+                    || round.stage.fits_head().is_some());
         if is_whole || bears_gaps {
             round.findings.seconds += std::mem::take(&mut facts.census_seconds);
+            // An earlier run has left no clock, so its part counts as if no device had been idle.
+            let busy = findings.seconds / f64::from(findings.crew.width.max(1));
+            let now = now_ms();
+            let start = facts.round_ended_ms.replace(now).unwrap_or(facts.started_ms);
+            findings.elapsed = busy.max(now.saturating_sub(start) as f64 / 1e3);
             round.findings.add(findings);
             history.rounds.push(EndedRound {
                 id: plan.id,

@@ -20,9 +20,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// A round has about this many units of loose images, as long as each takes one core between these two numbers of seconds.
+/// A round has about this many units of loose images, as long as each takes one worker between these two numbers of seconds.
 const UNITS: u64 = 2048;
 const UNIT_SECONDS: [f64; 2] = [8.0, 600.0];
+/// A smaller unit would not fill a GPU's batch.
+const UNIT_IMAGES_MIN: usize = 32;
 /// Reading an image is taken to cost at least this much.
 const IMAGE_SECONDS_MIN: f64 = 0.002;
 /// The number of images that become one lesson.
@@ -45,7 +47,8 @@ pub(super) struct Drawn {
 
 fn unit_images(images: u64, image_seconds: f64) -> usize {
     let [least, most] = UNIT_SECONDS.map(|seconds| (seconds / image_seconds.max(IMAGE_SECONDS_MIN)) as usize);
-    ((images / UNITS) as usize).clamp(least, most).next_power_of_two()
+    let images = ((images / UNITS) as usize).clamp(least, most);
+    images.max(UNIT_IMAGES_MIN).next_power_of_two()
 }
 
 /// Units for a uniform sample of the known open images. The images of one shard stay together.
@@ -136,7 +139,8 @@ impl Run {
         history.save(&self.base)?;
         self.show_life()?;
         Ok(PredictionOutcome::Drawn {
-            units: plan.unit_count() as u32,
+            units: plan.units.len() as u32,
+            courses: plan.courses().len() as u32,
             images: plan.units.iter().map(|unit| unit.share.len() as u64).sum::<u64>() - plan.shards,
             shards: plan.shards,
             activity: plan.stage().map_or(Activity::Census, Activity::of),
@@ -179,9 +183,9 @@ impl Run {
                 if self.own_white(&snapshot.history).is_some() && columns.take().is_some() {
                     warning = Some("the files were read, and not the columns, because those lack the table's white for 16-bit images".into());
                 }
-                plan.units = if matches!(stage, Stage::Learn(_)) {
-                    Vec::new()
-                } else if matches!(stage, Stage::Teach { .. }) {
+                plan.units = if let Stage::Ask { head: Some(head), .. } = stage {
+                    self.units_of(&self.first_ranked(&head.ranking, *images)?, each)?
+                } else if matches!(stage, Stage::Teach { .. } | Stage::Learn(_)) {
                     self.units_of(&by_name()?, LESSON_IMAGES)?
                 } else if let Some(((url, name), format)) = columns {
                     let converted = Converted::open(&Base::open_existing(url)?, name.as_deref())?;
@@ -203,6 +207,8 @@ impl Run {
                     listing: self.with_white(snapshot.catalog.listing, &snapshot.history),
                     findings: Findings {
                         seconds: *setup_seconds,
+                        // Later set-ups fall between the ends of two rounds.
+                        elapsed: if turn == 0 { *setup_seconds } else { 0.0 },
                         ..Findings::default()
                     },
                 });
@@ -218,11 +224,11 @@ impl Run {
         let lists = self
             .threads
             .install(|| units.par_iter().map(read).collect::<anyhow::Result<Vec<_>>>())?;
-        let image = |wanted: Wanted| match wanted {
-            Wanted::Image(item, offset) => Some((item, offset)),
-            Wanted::Shard(..) => None,
-        };
-        Ok(lists.into_iter().flatten().filter_map(image).collect())
+        Ok(lists
+            .into_iter()
+            .flatten()
+            .filter_map(Wanted::into_image)
+            .collect())
     }
 
     /// Units of at least `least` images, across sections. The images of one shard stay together.

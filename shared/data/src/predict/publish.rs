@@ -3,6 +3,7 @@
 use super::catalog::{CATALOG, Catalog, Changes, Snapshot};
 use super::cells::Cells;
 use super::check::Counted;
+use super::pool::POOLS;
 use super::row::{Row, RowKind};
 use super::run::RUNS;
 use super::stored::{self, StoredList};
@@ -173,6 +174,9 @@ impl Run {
             // They are listed before the fence, so none is of a later run.
             let mut unused = row_file::list(&self.base)?;
             let mut records = self.base.list(RUNS)?;
+            if self.request.limits.is_some() {
+                records.extend(self.base.list(POOLS)?);
+            }
             self.fence()?;
             history.save(&self.base)?;
             self.base.put(CATALOG, pass::pack(&catalog)?)?;

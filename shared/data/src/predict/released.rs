@@ -144,7 +144,13 @@ impl ReleasedTable {
             let bears_gaps = match round.stage {
                 Stage::Package | Stage::Model { .. } => true,
                 Stage::Learn(_) => has_ended,
-                Stage::Teach { .. } | Stage::TeachUnsure(..) | Stage::Prove(_) | Stage::Cascade(_) => false,
+                Stage::Teach { .. }
+                | Stage::TeachUnsure(..)
+                | Stage::See(_)
+                | Stage::Ask { .. }
+                | Stage::Compare(_)
+                | Stage::Prove(_)
+                | Stage::Cascade(_) => false,
             };
             if is_whole || bears_gaps {
                 findings.into_values().for_each(|more| round.findings.add(more));

@@ -9,7 +9,7 @@ use super::stored::StoredList;
 use crate::Base;
 use crate::pass::listing::Item;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::predict::{Findings, Round, Stage, draw};
+use imgcalc_shared::predict::{Course, Findings, Round, Stage, draw};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
 use std::ops::Range;
@@ -24,7 +24,7 @@ pub(super) struct RoundPlan {
     pub(super) white: Option<NonZeroU16>,
     /// `None` for a census. The findings of the units are added to its own.
     pub(super) round: Option<Round>,
-    /// Empty for trainings, where each course is a unit.
+    /// Each course, and the fit of a head, counts as a further unit after these.
     pub(super) units: Vec<Unit>,
     /// The number of units that are a shard with an unknown number of images.
     pub(super) shards: u64,
@@ -63,6 +63,15 @@ pub(super) struct UnitProgress {
     pub(super) findings: Findings,
 }
 
+impl Wanted {
+    pub(super) fn into_image(self) -> Option<(Item, Option<u64>)> {
+        match self {
+            Wanted::Image(item, offset) => Some((item, offset)),
+            Wanted::Shard(..) => None,
+        }
+    }
+}
+
 impl Unit {
     /// For all of these images. Their list goes into this folder, which must be below `runs`.
     pub(super) fn of(
@@ -97,12 +106,17 @@ impl RoundPlan {
         self.round.as_ref().map(|round| &round.stage)
     }
 
-    pub(super) fn unit_count(&self) -> usize {
+    pub(super) fn courses(&self) -> &[Course] {
         if let Some(Stage::Learn(courses)) = self.stage() {
-            courses.len()
+            courses
         } else {
-            self.units.len()
+            &[]
         }
+    }
+
+    pub(super) fn unit_count(&self) -> usize {
+        let fits = self.stage().and_then(Stage::fits_head).is_some();
+        self.units.len() + self.courses().len() + usize::from(fits)
     }
 
     pub(super) fn key(&self, unit: usize, position: u64) -> String {

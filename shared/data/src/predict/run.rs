@@ -97,7 +97,9 @@ impl Run {
             PredictionStep::Draw { turn, round } => self.draw(*turn, round),
             PredictionStep::Write { turn, portion } => self.write(*turn, *portion, observer),
             PredictionStep::Publish { turn } => self.publish(*turn),
-            PredictionStep::Answer { .. } | PredictionStep::Learn { .. } => bail!("this step needs a net"),
+            PredictionStep::Answer { .. } | PredictionStep::Learn { .. } | PredictionStep::Fit { .. } => {
+                bail!("this step needs a net")
+            }
         };
         // A later run deletes the records of this one.
         outcome.or_else(|error| self.fence().and(Err(error)))

@@ -2,6 +2,7 @@
 //!
 //! The command chooses that table, and a worker copies. Afterwards, either table can be deleted without harm to the other.
 
+use super::features::FEATURES;
 use super::files::Files;
 use super::history::History;
 use super::place::HIDDEN;
@@ -59,11 +60,37 @@ pub fn choose_sibling(base: &Base, request: &Request) -> anyhow::Result<Option<S
     Ok(None)
 }
 
+/// Takes over the features that the tables beside this one have of the same source, whatever their models.
+pub fn adopt_features(base: &Base, request: &Request) -> anyhow::Result<()> {
+    let Some((folder, name)) = folder_and_name(Place::of(&request.out)?.location()) else {
+        return Ok(());
+    };
+    for hidden in hidden_folders(&folder, &name).unwrap_or_default() {
+        let adopt = || {
+            let sibling = Base::open_existing(&joined(&folder, &hidden).to_string())?;
+            let is_related = sibling.url() != base.url()
+                && has_same_owner(&sibling, base)
+                && History::load(&sibling)?.is_some_and(|history| history.source == request.source);
+            if is_related {
+                copy_folder(&sibling, base, FEATURES)?;
+            }
+            anyhow::Ok(())
+        };
+        // They are computed again.
+        let _ = adopt();
+    }
+    Ok(())
+}
+
+/// In a shared folder, anybody could leave made-up answers.
+fn has_same_owner(one: &Base, other: &Base) -> bool {
+    let owner = |base: &Base| Some(base.folder()?.metadata().ok()?.uid());
+    owner(one) == owner(other)
+}
+
 fn suits(url: &str, base: &Base, request: &Request, has_same_stem: bool) -> anyhow::Result<bool> {
     let sibling = Base::open_existing(url)?;
-    // In a shared folder, anybody could leave made-up answers.
-    let owner = |base: &Base| Some(base.folder()?.metadata().ok()?.uid());
-    if owner(&sibling) != owner(base) {
+    if !has_same_owner(&sibling, base) {
         return Ok(false);
     }
     let is_related = |source: Option<&str>| has_same_stem || source == Some(request.source.as_str());

@@ -3,6 +3,7 @@
 mod coco;
 mod faults;
 mod names;
+mod pool;
 mod reuse;
 
 use super::*;

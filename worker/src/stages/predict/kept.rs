@@ -22,10 +22,27 @@ pub(super) fn of(
     package: &Package,
     has_full_masks: bool,
 ) -> Result<KeptAnswer, String> {
+    of_step(
+        answer.prediction,
+        &answer.step.to_string(),
+        details,
+        package,
+        has_full_masks,
+    )
+}
+
+/// The same for a step with this name.
+pub(super) fn of_step(
+    prediction: Prediction,
+    step: &str,
+    details: Details,
+    package: &Package,
+    has_full_masks: bool,
+) -> Result<KeptAnswer, String> {
     let mut floor = details.shortlist.as_ref().map(|shortlist| shortlist.floor);
     let prediction = details
         .shortlist
-        .map_or(answer.prediction, |shortlist| shortlist.objects);
+        .map_or(prediction, |shortlist| shortlist.objects);
     if !is_finite(&prediction) {
         return Err("a score or a position is not a finite number; check --mean, --std and --range".into());
     }
@@ -50,13 +67,7 @@ pub(super) fn of(
         Prediction::Regions(map) => regions(&map),
         Prediction::Text(symbols, _) => Finding::Text(symbols),
     };
-    Ok(KeptAnswer::new(
-        &finding,
-        floor,
-        &answer.step.to_string(),
-        package,
-        has_full_masks,
-    ))
+    Ok(KeptAnswer::new(&finding, floor, step, package, has_full_masks))
 }
 
 /// A model's outputs have been checked, but not a student's, nor what is computed from them.

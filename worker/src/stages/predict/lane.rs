@@ -2,6 +2,7 @@
 
 use super::kept;
 use super::predictors::Predictors;
+use super::rivals::{self, Heard, Rivals};
 use super::students::{self, Lessons, Student};
 use crate::runner::guarded;
 use bytes::Bytes;
@@ -10,10 +11,10 @@ use imgcalc_data::predict::{Fetch, Lane, Loaded, Reply, RoundFacts};
 use imgcalc_infer::steps::Step;
 use imgcalc_infer::{Answered, Caller, Details, Error, Input, InputError, Prediction, Predictor, Route};
 use imgcalc_shared::model::AUDIT_SHARE;
-use imgcalc_shared::predict::{Findings, Spent, Stage, Usage};
+use imgcalc_shared::predict::{Crew, Findings, Spent, Stage, Usage};
 use imgcalc_shared::task::Failure;
-use std::num::NonZeroU16;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 /// The number of failures in one batch at which a GPU counts as broken.
 const FAILURES_MAX: usize = 8;
@@ -23,11 +24,13 @@ type Replies = (Vec<Option<Reply>>, Findings);
 #[derive(Clone)]
 struct RoundLane {
     predictors: Arc<Predictors>,
-    stage: Stage,
-    white: Option<NonZeroU16>,
-    has_full_masks: bool,
+    base: Base,
+    facts: RoundFacts,
     student: Option<Student>,
+    rivals: Option<Rivals>,
     lessons: Option<Lessons>,
+    /// This process, until a batch has reported it.
+    crew: Arc<Mutex<Crew>>,
 }
 
 /// A batch while the predictor works on it.
@@ -35,6 +38,7 @@ struct Batch<'a> {
     lane: &'a RoundLane,
     images: &'a mut [Loaded],
     fetch: Fetch<'a>,
+    heard: &'a Heard,
     replies: Vec<Option<Reply>>,
     findings: Findings,
     /// The files for a lesson, with the model's predictions.
@@ -44,16 +48,25 @@ struct Batch<'a> {
     failure: Option<anyhow::Error>,
 }
 
+/// With `joins`, this process counts among the round's crew.
 pub(super) fn open_all(
     predictors: &Arc<Predictors>,
+    rivals: Option<Rivals>,
     base: &Base,
     facts: &RoundFacts,
+    joins: bool,
 ) -> anyhow::Result<Vec<Box<dyn Lane>>> {
+    let crew = joins.then(|| Crew {
+        workers: 1,
+        width: predictors.pace.width() as u32,
+        gpus: predictors.pace.gpus as u32,
+    });
     let lane = RoundLane {
         predictors: predictors.clone(),
-        stage: facts.stage.clone(),
-        white: facts.white,
-        has_full_masks: facts.has_full_masks,
+        base: base.clone(),
+        facts: facts.clone(),
+        rivals,
+        crew: Arc::new(Mutex::new(crew.unwrap_or_default())),
         student: Student::of(&facts.stage, base)?,
         lessons: Lessons::of(facts, base, predictors)?,
     };
@@ -64,7 +77,10 @@ pub(super) fn open_all(
 
 impl Lane for RoundLane {
     fn image_seconds(&self) -> f64 {
-        self.predictors.image_seconds
+        match &self.rivals {
+            Some(Rivals::Head { net, .. }) if matches!(self.facts.stage, Stage::See(_)) => net.image_seconds,
+            Some(_) | None => self.predictors.image_seconds,
+        }
     }
 
     fn gpu_batch(&self) -> Option<usize> {
@@ -76,22 +92,16 @@ impl Lane for RoundLane {
     }
 
     fn answer(&mut self, images: &mut [Loaded], is_first: bool, fetch: Fetch) -> anyhow::Result<Replies> {
-        self.predictors.lend(self.student.as_ref(), |predictor| {
-            self.answer_guarded(predictor, images, is_first, fetch)
-        })
+        let (replies, mut findings) = self.answer_guarded(images, is_first, fetch)?;
+        findings.crew = std::mem::take(&mut self.crew.lock().unwrap_or_else(PoisonError::into_inner));
+        Ok((replies, findings))
     }
 }
 
 impl RoundLane {
     /// After a panic, the images run one by one, so that only its cause gets an error.
-    fn answer_guarded(
-        &self,
-        predictor: &Predictor,
-        images: &mut [Loaded],
-        is_first: bool,
-        fetch: Fetch,
-    ) -> anyhow::Result<Replies> {
-        let panic = match guarded(|| self.answer_all(predictor, images, is_first, fetch)) {
+    fn answer_guarded(&self, images: &mut [Loaded], is_first: bool, fetch: Fetch) -> anyhow::Result<Replies> {
+        let panic = match guarded(|| self.answer_all(images, is_first, fetch)) {
             Ok(result) => return result,
             Err(panic) => panic,
         };
@@ -104,24 +114,72 @@ impl RoundLane {
         }
         let mut replies = Vec::new();
         for image in images.chunks_mut(1) {
-            let (reply, more) = self.answer_guarded(predictor, image, false, fetch)?;
+            let (reply, more) = self.answer_guarded(image, false, fetch)?;
             replies.extend(reply);
             findings.add(more);
         }
         Ok((replies, findings))
     }
 
-    fn answer_all(
-        &self,
-        predictor: &Predictor,
-        images: &mut [Loaded],
-        is_first: bool,
-        fetch: Fetch,
-    ) -> anyhow::Result<Replies> {
-        let pace = self.predictors.pace;
+    /// A head or a variant comes first. The predictor gets the images that it leaves.
+    fn answer_all(&self, images: &mut [Loaded], is_first: bool, fetch: Fetch) -> anyhow::Result<Replies> {
         let mut findings = Findings::default();
-        let mut inputs = Vec::with_capacity(images.len());
-        for (place, image) in images.iter().enumerate() {
+        let mut replies = Vec::from_iter(images.iter().map(unread));
+        let hear = |rivals: &Rivals| rivals.hear(&self.facts, &self.base, images, &mut findings);
+        let mut heard = self.rivals.as_ref().map(hear).transpose()?.unwrap_or_default();
+        let package = &*self.predictors.package;
+        if let Stage::Cascade(gate) = &self.facts.stage {
+            let model = students::model_of(package)?;
+            for (place, reply) in replies.iter_mut().enumerate() {
+                if let Some((opinion, step)) = heard.take_if_sure(place, gate, model) {
+                    let levels = opinion
+                        .details
+                        .levels
+                        .map(|levels| (levels.brightest, levels.white));
+                    let answer = kept::of_step(
+                        opinion.prediction,
+                        step,
+                        opinion.details,
+                        package,
+                        self.facts.has_full_masks,
+                    );
+                    findings.answered += u64::from(answer.is_ok());
+                    // Any error must be the model's own.
+                    *reply = answer.is_ok().then_some(Reply {
+                        answer,
+                        is_by_student: true,
+                        is_passing: false,
+                        levels,
+                    });
+                }
+            }
+        }
+        if matches!(self.facts.stage, Stage::See(_)) || replies.iter().all(Option::is_some) {
+            return Ok((replies, findings));
+        }
+        self.predictors.lend(self.student.as_ref(), |predictor| {
+            let batch = Batch {
+                lane: self,
+                images,
+                fetch,
+                heard: &heard,
+                replies: replies.clone(),
+                findings: findings.clone(),
+                taught: Vec::new(),
+                runtime_errors: 0,
+                failure: None,
+            };
+            self.predict(predictor, batch, is_first)
+        })
+    }
+
+    /// Answers the images of the batch that have no reply yet.
+    fn predict(&self, predictor: &Predictor, mut batch: Batch, is_first: bool) -> anyhow::Result<Replies> {
+        let pace = self.predictors.pace;
+        let findings = &mut batch.findings;
+        let mut inputs = Vec::with_capacity(batch.images.len());
+        let open = batch.images.iter().enumerate();
+        for (place, image) in open.filter(|(place, _)| batch.replies[*place].is_none()) {
             findings.from_columns += u64::from(image.values.is_some());
             let input = match &image.file {
                 Some(file) => file.clone().ok().map(Input::File),
@@ -129,18 +187,9 @@ impl RoundLane {
             };
             inputs.extend(input.map(|input| (place, input, self.route(image))));
         }
-        let batch = Batch {
-            lane: self,
-            replies: images.iter().map(unread).collect(),
-            images,
-            fetch,
-            findings,
-            taught: Vec::new(),
-            runtime_errors: 0,
-            failure: None,
-        };
+        let start = Instant::now();
         let mut log = Vec::new();
-        let mut job = predictor.job_for(batch, self.white, pace.clock(), &mut log);
+        let mut job = predictor.job_for(batch, self.facts.white, pace.clock(), &mut log);
         for (place, input, route) in inputs {
             job.add_routed(place, input, route);
         }
@@ -148,8 +197,14 @@ impl RoundLane {
         if let Some(failure) = batch.failure {
             return Err(failure);
         }
+        let clocked: f64 = log
+            .iter()
+            .map(|work| (work.decoding + work.net).as_secs_f64())
+            .sum();
+        let stretch = start.elapsed().as_secs_f64() / clocked.max(1e-9);
         for work in log {
             let spent = if work.step == Step::Last {
+                batch.findings.model_decoding += pace.seconds(work.decoding);
                 &mut batch.findings.model
             } else {
                 &mut batch.findings.student
@@ -159,6 +214,9 @@ impl RoundLane {
                 seconds: pace.seconds(work.decoding + work.net),
             });
         }
+        self.predictors.correct(&mut batch.findings.model);
+        batch.findings.model_elapsed = stretch * batch.findings.model.seconds;
+        rivals::note_model_time(&mut batch.findings);
         if let Some(lessons) = &self.lessons {
             lessons.store(predictor, &batch.taught, is_first, &mut batch.findings)?;
         }
@@ -166,13 +224,18 @@ impl RoundLane {
     }
 
     fn route(&self, image: &Loaded) -> Route {
-        match self.stage {
+        match self.facts.stage {
             Stage::Package if self.predictors.package.students.is_some() && image.is_drawn(AUDIT_SHARE) => {
                 Route::Audit
             }
             Stage::Package | Stage::TeachUnsure(..) | Stage::Cascade(_) => Route::Cascade,
             Stage::Prove(_) => Route::Compare,
-            Stage::Model { .. } | Stage::Teach { .. } | Stage::Learn(_) => Route::Last,
+            Stage::Model { .. }
+            | Stage::Teach { .. }
+            | Stage::Learn(_)
+            | Stage::See(_)
+            | Stage::Ask { .. }
+            | Stage::Compare(_) => Route::Last,
         }
     }
 }
@@ -227,7 +290,16 @@ impl Batch<'_> {
             }
             self.taught.extend(self.file(place).zip(prediction.cloned()));
         }
-        if let Stage::Prove(_) = lane.stage {
+        if let Some(rivals) = &lane.rivals {
+            let answered = (&self.images[place], prediction);
+            rivals.note(
+                &lane.facts.stage,
+                &self.heard.about(place),
+                answered,
+                package,
+                &mut self.findings,
+            )?;
+        } else if let Stage::Prove(_) = lane.facts.stage {
             students::note_guess(details.guess.as_ref(), prediction, package, &mut self.findings)?;
         }
         if let Some(difference) = &details.audit {
@@ -247,7 +319,7 @@ impl Batch<'_> {
             levels: details.levels.map(|levels| (levels.brightest, levels.white)),
             answer: answer
                 .map_err(|why| why.to_string())
-                .and_then(|answer| kept::of(answer, details, package, lane.has_full_masks)),
+                .and_then(|answer| kept::of(answer, details, package, lane.facts.has_full_masks)),
         };
         self.findings.answered += u64::from(reply.answer.is_ok());
         Ok(Some(reply))

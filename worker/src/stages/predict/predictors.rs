@@ -13,7 +13,7 @@ use imgcalc_infer::steps::Steps;
 use imgcalc_infer::{Device, Predictor, Runtime, as_net_time, planes, take_net_time};
 use imgcalc_shared::model::{AUDIT_SHARE, Model};
 use imgcalc_shared::package::{Normalisation, Package};
-use imgcalc_shared::predict::{Gate, LeftOut, Usage};
+use imgcalc_shared::predict::{Gate, LeftOut, Spent, Usage};
 use imgcalc_shared::task::Failure;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -143,7 +143,6 @@ impl Predictors {
     }
 
     /// Shares the sessions, but reads files by another description of the same model.
-    #[allow(dead_code, reason = "for the variants of a model")]
     pub(super) fn with_package(&self, package: Package) -> anyhow::Result<Predictors> {
         let graph = |model: &Model| (model.digest, model.size, Normalisation::of(model));
         ensure!(
@@ -171,6 +170,13 @@ impl Predictors {
             Some(student) => as_net_time(|| self.predictor_with(student))?,
             None => self.plain.clone(),
         })
+    }
+
+    /// Corrects a lane's time for the last net. It counts as a share of a GPU, but has had a whole one if the other lanes were idle.
+    pub(super) fn correct(&self, spent: &mut Spent) {
+        if self.pace.gpus > 0 {
+            spent.seconds = spent.seconds.max(spent.images as f64 * self.image_seconds);
+        }
     }
 
     /// The images in a full batch of the last net; `None` on a CPU.

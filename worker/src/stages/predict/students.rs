@@ -17,7 +17,7 @@ use imgcalc_infer::{Image, Input, Prediction, Predictor, Runtime};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package, Students};
-use imgcalc_shared::predict::{Findings, Gate, Guess, Spent, Stage};
+use imgcalc_shared::predict::{Findings, Gate, Guess, Spent, Stage, StudentKind};
 use imgcalc_shared::task::Lesson;
 use rayon::prelude::*;
 use std::borrow::Cow;
@@ -29,7 +29,7 @@ const LESSONS: &str = "lessons";
 /// The most values in the pictures on which flips are tried.
 const FLIPPED_VALUES_MAX: usize = 80 << 20;
 
-/// The student of a round.
+/// The small net of a round.
 #[derive(Clone)]
 pub(super) struct Student {
     pub(super) gate: Gate,
@@ -49,7 +49,7 @@ pub(super) struct Lessons {
     is_timed: bool,
 }
 
-fn model_of(package: &Package) -> anyhow::Result<&Model> {
+pub(super) fn model_of(package: &Package) -> anyhow::Result<&Model> {
     package.model.as_ref().context("only a model has students")
 }
 
@@ -110,13 +110,13 @@ fn guess(prediction: &Prediction, model: &Model) -> Option<Guess> {
 
 impl Student {
     pub(super) fn of(stage: &Stage, base: &Base) -> anyhow::Result<Option<Student>> {
-        Ok(match stage {
-            Stage::Package | Stage::Model { .. } | Stage::Teach { .. } | Stage::Learn(_) => None,
-            Stage::TeachUnsure(_, gate) | Stage::Prove(gate) | Stage::Cascade(gate) => Some(Student {
-                gate: gate.clone(),
-                file: base.get_verified(&gate.student)?,
-            }),
-        })
+        let Some(gate) = stage.gate().filter(|gate| gate.kind == StudentKind::Net) else {
+            return Ok(None);
+        };
+        Ok(Some(Student {
+            gate: gate.clone(),
+            file: base.get_verified(&gate.student)?,
+        }))
     }
 
     pub(super) fn add_to(&self, predictor: &mut Predictor, runtime: &Runtime) -> anyhow::Result<()> {
@@ -163,7 +163,7 @@ impl Lessons {
         base: &Base,
         predictors: &Predictors,
     ) -> anyhow::Result<Option<Lessons>> {
-        let (Stage::Teach { format, .. } | Stage::TeachUnsure(format, _)) = facts.stage else {
+        let Some(format) = facts.stage.lesson_format() else {
             return Ok(None);
         };
         Ok(Some(Lessons {
@@ -267,7 +267,7 @@ impl Lessons {
     }
 }
 
-fn classes_of(prediction: &Prediction, model: &Model) -> anyhow::Result<Vec<u16>> {
+pub(super) fn classes_of(prediction: &Prediction, model: &Model) -> anyhow::Result<Vec<u16>> {
     let [classes, _] = Difference::of([prediction; 2], model)?.classes;
     Ok(classes)
 }
@@ -351,6 +351,7 @@ pub(super) mod tests {
             for deferred in [vec![], vec![vec![0]], vec![vec![1]], vec![vec![1], vec![0]]] {
                 let gate = Gate {
                     student: student.clone(),
+                    kind: StudentKind::Net,
                     format: package.format,
                     threshold: 0.5,
                     deferred,

@@ -1,29 +1,20 @@
-//! Trains the students of `imgcalc predict --faster`. Lessons, weights and packages are kept with the table, not in a build's base.
+//! Trains the small nets of `imgcalc predict --faster`. Lessons, weights and packages are kept with the table, not in a build's base.
 
 use super::steady::Steady;
 use super::{Attempt, Cadence, Context, Observer, steps, student, tidy, train};
 use anyhow::{Context as _, bail};
-use imgcalc_codec::batch::Batch;
 use imgcalc_data::Base;
-use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::package::Package;
 use imgcalc_shared::predict::Learned;
-use imgcalc_shared::task::{Backbone, Input, Lesson, Outcome, StepsTask, Task, TrainTask};
-use imgcalc_shared::training::{Net, Precision};
+use imgcalc_shared::task::{Input, Outcome, StepsTask, Task, TrainTask};
+use imgcalc_shared::training::Precision;
 use imgcalc_worker::stages::predict::{Training, try_student};
 use std::time::Duration;
 
-/// The prefix of the keys of features and packages.
+/// The prefix of the keys of packages.
 const STUDENTS: &str = "students";
-/// A head is fitted to about so many images, whose features are computed so many at a time.
-const FITTED: u32 = 2048;
-const AT_ONCE: usize = 8;
 /// An epoch also augments its images, and ends with a score.
 const EPOCH_OVERHEAD: f64 = 1.2;
-/// A single epoch has no warm-up, so it gets this share of the rate. At the full rate, a pretrained net forgets what it knew.
-const COLD_RATE: f64 = 1.0 / 6.0;
-/// A pretrained net gets a thread for so many of the worker's, up to the next number. More would mostly wait for each other.
-const THREADS: [u16; 2] = [2, 4];
 /// A training is short, and its epochs depend on a measurement. So it is begun again, and not resumed.
 const NEVER: Cadence = Cadence {
     min: Duration::MAX,
@@ -37,15 +28,11 @@ pub(super) fn learn(training: Training, observer: &mut dyn Observer) -> anyhow::
         course,
         place,
         token,
-        threads,
     } = training;
     let mut task = course.task.clone();
     let (Input::Format(format), Some(mut lessons)) = (task.input, task.lessons.take()) else {
         bail!("a student needs lessons in a format");
     };
-    if !matches!(task.net, Net::Plain { .. }) {
-        task.threads = (threads / THREADS[0]).clamp(1, THREADS[1]);
-    }
     let package = student::package(
         model,
         task.dataset,
@@ -56,26 +43,11 @@ pub(super) fn learn(training: Training, observer: &mut dyn Observer) -> anyhow::
     let validation = lessons.validation.clone();
     // The score after each epoch decides nothing here.
     lessons.validation.truncate(1);
-    match &course.backbone {
-        Some(backbone) => {
-            imgcalc_engine::set_threads(task.threads.into());
-            lessons.features = features(base, &package, backbone, &lessons.train)?;
-        }
-        None => {
-            let images: u32 = lessons.train.iter().map(|lesson| lesson.images).sum();
-            // Frozen layers save about as much as the rest of an epoch takes.
-            let overhead = if lessons.frozen.is_some() {
-                1.0
-            } else {
-                EPOCH_OVERHEAD
-            };
-            let epoch = overhead * f64::from(images) * step_seconds(base, &task, &package, observer)?;
-            task.hyper.epochs = ((course.seconds / epoch).round() as u32).clamp(1, task.hyper.epochs);
-            if task.hyper.epochs == 1 {
-                task.hyper.warmup_epochs = 0;
-                task.hyper.learning_rate *= COLD_RATE;
-            }
-        }
+    let images: u32 = lessons.train.iter().map(|lesson| lesson.images).sum();
+    let epoch = EPOCH_OVERHEAD * f64::from(images) * step_seconds(base, &task, &package, observer)?;
+    task.hyper.epochs = ((course.seconds / epoch).round() as u32).clamp(1, task.hyper.epochs);
+    if task.hyper.epochs == 1 {
+        task.hyper.warmup_epochs = 0;
     }
     task.lessons = Some(lessons);
     let id = Task::Train(task.clone()).id();
@@ -130,34 +102,4 @@ fn step_seconds(
         bail!("the steps were not timed");
     };
     Ok(1e-6 * rows[0].step.median_us)
-}
-
-/// Those of the first images of these lessons.
-fn features(
-    base: &Base,
-    package: &Package,
-    backbone: &Backbone,
-    lessons: &[Lesson],
-) -> anyhow::Result<Vec<ObjectRef>> {
-    let mut images = 0;
-    let first = lessons.iter().take_while(|lesson| {
-        images += lesson.images;
-        images - lesson.images < FITTED
-    });
-    let of_some = |some: &[&Lesson]| {
-        let mut values = Vec::new();
-        for lesson in some {
-            let bytes = base.get_verified(&lesson.pictures)?;
-            let batch = Batch::open(&bytes)?;
-            let needed = batch.layout.values(backbone.format.keep());
-            values.extend(
-                batch
-                    .values()?
-                    .chunks(batch.layout.values(batch.format.keep()))
-                    .map(|own| own[..needed].to_vec()),
-            );
-        }
-        Ok(base.put_content(STUDENTS, student::features(base, package, backbone, &values)?)?)
-    };
-    first.collect::<Vec<_>>().chunks(AT_ONCE).map(of_some).collect()
 }

@@ -2,6 +2,7 @@
 
 mod child;
 mod device;
+mod faster;
 mod identity;
 mod local;
 mod nets;
@@ -49,9 +50,10 @@ pub(crate) struct Args {
     /// the brightest image].
     #[arg(long, value_name = "LEVEL")]
     white: Option<NonZeroU16>,
-    /// Let a small net learn from the model's answers, and answer the images that it is sure of.
+    /// Let a student learn from the model's answers, and answer the images that it is sure of.
     ///
-    /// A random sample of these images proves --lose and the recalls. If no student can pay, the model answers all.
+    /// Scaled decoding, and float16 on a GPU, compete with it. A random sample of these images proves --lose and the recalls. If nothing
+    /// can pay, the model answers all.
     #[arg(long)]
     faster: bool,
     /// The share of the answers that may differ from the model's [default: 1%].

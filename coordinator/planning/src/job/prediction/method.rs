@@ -6,7 +6,7 @@ use crate::students::predict::{Job, Limits, Next, alarm};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::Students;
-use imgcalc_shared::predict::{Round, Stage};
+use imgcalc_shared::predict::{FrozenNet, Round, Stage};
 use imgcalc_shared::task::Trust;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -30,10 +30,12 @@ pub enum Method {
 pub struct Faster {
     pub setup: ModelSetup,
     pub limits: Limits,
-    /// The students that compete.
+    /// The small nets that compete. Empty if the model takes no students.
     pub students: Vec<Student>,
     /// The format of their lessons.
     pub format: Format,
+    /// See [`Job::frozen`].
+    pub frozen: Option<FrozenNet>,
     #[serde(skip)]
     chosen: ChoiceCache,
 }
@@ -79,12 +81,19 @@ impl Method {
 }
 
 impl Faster {
-    pub fn new(setup: ModelSetup, limits: Limits, students: Vec<Student>, format: Format) -> Faster {
+    pub fn new(
+        setup: ModelSetup,
+        limits: Limits,
+        students: Vec<Student>,
+        format: Format,
+        frozen: Option<FrozenNet>,
+    ) -> Faster {
         Faster {
             setup,
             limits,
             students,
             format,
+            frozen,
             chosen: ChoiceCache::default(),
         }
     }
@@ -96,6 +105,7 @@ impl Faster {
             limits: &self.limits,
             students: &self.students,
             format: self.format,
+            frozen: self.frozen,
             listing,
             open: open_images,
             rounds,

@@ -88,6 +88,7 @@ fn counted(rows: u64, open_images: u64, open_shards: u64) -> PredictionOutcome {
 fn drawn(units: u32, activity: Activity) -> PredictionOutcome {
     PredictionOutcome::Drawn {
         units,
+        courses: 0,
         images: units.into(),
         shards: 0,
         activity,

@@ -1,18 +1,21 @@
-//! The trainings of a folder's students, and the best student so far.
+//! The trainings of a folder's small nets, and the best of them so far.
 
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::predict::{Course, Gate, Learned, Stage};
-use imgcalc_shared::task::{Backbone, Input, Lesson, Lessons, Start, TaskId, TrainTask};
+use imgcalc_shared::predict::{Course, Gate, Learned, Stage, StudentKind};
+use imgcalc_shared::task::{Input, Lesson, Lessons, Start, TaskId, TrainTask};
 
 use super::guesses::Guesses;
 use super::{Job, Next};
 use crate::students::Student;
 use crate::students::recipe::{self, BATCH};
 
-/// More epochs teach a small net, and a pretrained one, nothing more.
-const SMALL_EPOCHS: u32 = 80;
-const PRETRAINED_EPOCHS: u32 = 8;
+/// More epochs teach a small net nothing more.
+const EPOCHS_MAX: u32 = 80;
+/// A training starts, exports its net and tries it in about this time.
+const OVERHEAD_SECONDS: f64 = 2.0;
+/// The other workers answer at most this share of the open images meanwhile.
+const MEANWHILE_MAX: f64 = 0.1;
 /// A training is followed by another only if it has left at most this share of the time.
 const IMPROVED: f64 = 0.85;
 /// The most images to learn from; the latest count.
@@ -45,6 +48,7 @@ impl Taught<'_> {
         let at = (share * confidences.len() as f64).ceil() as usize;
         Gate {
             student: self.learned.student.clone(),
+            kind: StudentKind::Net,
             format: self.format,
             threshold: confidences.get(at).copied().unwrap_or(1.0),
             deferred: Vec::new(),
@@ -96,45 +100,33 @@ impl<'a> Job<'a> {
             .min_by(|one, other| one.seconds.total_cmp(&other.seconds))
     }
 
-    /// Each small net learns for so many seconds, and each pretrained one gets a head.
+    /// Each net learns for so many seconds.
     pub(super) fn first_courses(&self, seconds: f64) -> Next {
-        let course = |student: &Student| {
-            let Some(weights) = &student.weights else {
-                return self.course(student, None, seconds);
-            };
-            let lessons = recipe::for_head(&self.lessons(), &self.setup.model);
-            Course {
-                task: self.task(student, lessons, 1, Start::File(weights.digest)),
-                weights: None,
-                backbone: Some(Backbone {
-                    net: student.net.clone(),
-                    weights: Some(weights.digest),
-                    normalisation: student.normalisation,
-                    format: self.format_of(student),
-                }),
-                seconds,
-            }
-        };
-        learning(self.students.iter().map(course).collect())
+        let courses = self
+            .students
+            .iter()
+            .map(|student| self.course(student, None, seconds));
+        self.learning(courses.collect(), seconds)
     }
 
     pub(super) fn further_course(&self, best: &Taught, seconds: f64) -> Next {
-        learning(vec![self.course(
-            best.student,
-            Some(&best.learned.weights),
+        self.learning(
+            vec![self.course(best.student, Some(&best.learned.weights), seconds)],
             seconds,
-        )])
+        )
+    }
+
+    /// The cores or GPUs that train nothing let the model answer random images, which are further lessons.
+    fn learning(&self, courses: Vec<Course>, seconds: f64) -> Next {
+        let free = (self.width() - courses.len() as f64).max(0.0);
+        let images = free * (seconds + OVERHEAD_SECONDS) / self.model_seconds();
+        let images = images.min(MEANWHILE_MAX * self.open as f64) as u64;
+        self.sample(Stage::Learn(courses), images.min(LESSONS_MAX.into()))
     }
 
     fn course(&self, student: &Student, weights: Option<&ObjectRef>, seconds: f64) -> Course {
-        let lessons = student.lessons(&self.lessons(), &self.setup.model);
-        let epochs = if student.is_small() {
-            SMALL_EPOCHS
-        } else {
-            PRETRAINED_EPOCHS
-        };
         let start = weights.map_or(Start::Scratch, |file| Start::Weights(TaskId(file.digest)));
-        let mut task = self.task(student, lessons, epochs, start);
+        let mut task = self.task(student, self.lessons(), EPOCHS_MAX, start);
         task.hyper.learning_rate = student.leg_rate();
         Course {
             task,
@@ -168,8 +160,10 @@ impl<'a> Job<'a> {
     }
 
     fn lessons(&self) -> Lessons {
-        let is_ours = |stage: &Stage| matches!(stage, Stage::Teach { format, .. } | Stage::TeachUnsure(format, _) if *format == self.format);
-        let rounds = self.rounds.iter().filter(|round| is_ours(&round.stage));
+        let rounds = self
+            .rounds
+            .iter()
+            .filter(|round| round.stage.lesson_format() == Some(self.format));
         let mut rounds = rounds
             .map(|round| &round.findings.lessons)
             .filter(|own| !own.is_empty());
@@ -186,13 +180,5 @@ impl<'a> Job<'a> {
             first.invariance = invariance;
         }
         recipe::lessons(self.setup, train, validation)
-    }
-}
-
-fn learning(courses: Vec<Course>) -> Next {
-    Next {
-        stage: Stage::Learn(courses),
-        images: 0,
-        seconds: 0.0,
     }
 }

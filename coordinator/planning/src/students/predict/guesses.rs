@@ -36,6 +36,8 @@ pub(super) struct Samples<'a> {
     pub(super) suggesting: usize,
     /// As a share of the files that the first sample was drawn from.
     pub(super) lose: f64,
+    /// The number of those files; `None` in rounds of version 0.4.0.
+    pub(super) files: Option<u64>,
 }
 
 /// `None` if no class is protected.
@@ -149,7 +151,11 @@ impl Trial for Samples<'_> {
             .changed(|guess| gate.passes(guess))
             .take_while(|&at| at < self.first);
         let changes = changed.count() + errors.iter().filter(|guess| gate.passes(guess)).count();
-        binomial::upper(changes as f64, (self.first + errors.len()) as f64, z) <= self.lose
+        // The sample's own changes never reach the table. It breaks its limit only if the files hold that many more.
+        let sampled = self
+            .files
+            .map_or(0.0, |files| changes as f64 / files.max(1) as f64);
+        binomial::upper(changes as f64, (self.first + errors.len()) as f64, z) <= self.lose + sampled
     }
 
     fn losses(&self, gate: &Gate) -> Vec<Vec<Loss>> {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use imgcalc_shared::model::Calibration;
-use imgcalc_shared::predict::{Findings, Gate, Guess, Round, Sampling, Spent, Stage, first_recent_sample};
+use imgcalc_shared::predict::{
+    Findings, Gate, Guess, ModelVariant, Round, Sampling, Spent, Stage, StudentKind, first_recent_sample,
+};
 use serde::Serialize;
 
 use super::Job;
@@ -35,6 +37,8 @@ pub struct Proof {
     pub deferred: Vec<Vec<String>>,
     /// Whether the student's confidences are on the model's scale.
     pub is_calibrated: bool,
+    /// What has answered in the model's place, if that was a variant of it and no student.
+    pub variant: Option<ModelVariant>,
     #[serde(skip)]
     pub(super) gate: Gate,
     #[serde(skip)]
@@ -150,7 +154,7 @@ fn earlier_guesses<'a>(job: &Job, rounds: &'a [Round], student: &Gate) -> Guesse
     let proofs = rounds.iter().enumerate().filter_map(|(position, round)| {
         let gate = proved_gate(round)?;
         let counts = position >= first_recent || gate.sampling.is_none();
-        (counts && gate.student == student.student).then_some(round)
+        (counts && (&gate.student, gate.kind) == (&student.student, student.kind)).then_some(round)
     });
     Guesses::new(
         job,
@@ -195,6 +199,7 @@ impl<'a> Samples<'a> {
             // The images that the model has answered before cannot change, so the others may change a little more.
             lose: job.limits.lose * (answered(&job.rounds[run.start..start]) + files) as f64
                 / files.max(1) as f64,
+            files: stated.map(|sampling| sampling.files),
         };
         let sampling = Some(Sampling {
             files,
@@ -334,6 +339,11 @@ impl Proof {
             classes,
             deferred: gate.deferred.iter().map(names).collect(),
             is_calibrated: !gate.calibration.is_identity(),
+            variant: if let StudentKind::Variant(variant) = gate.kind {
+                Some(variant)
+            } else {
+                None
+            },
             student_seconds: spent.each(),
             needs,
             is_refuted,

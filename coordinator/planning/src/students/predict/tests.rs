@@ -3,7 +3,7 @@
 mod simulated;
 
 use imgcalc_shared::package::Students;
-use imgcalc_shared::predict::{Findings, Guess, for_planner};
+use imgcalc_shared::predict::{Crew, Findings, Guess, for_planner};
 use serde_json::json;
 
 use super::*;
@@ -23,6 +23,13 @@ fn parts(classes: usize, share: f64, hidden: (f64, u64), lose: f64) -> Setting {
     Setting {
         hidden,
         ..setting(20_000, &shares, 2.5, lose)
+    }
+}
+
+fn with_head(setting: Setting) -> Setting {
+    Setting {
+        has_frozen_net: true,
+        ..setting
     }
 }
 
@@ -73,6 +80,24 @@ fn in_each_setting_the_limits_are_broken_in_at_most_one_run_in_twenty() {
             false,
         ),
         ("2 % errors of the model", errors, 0.83, false),
+        (
+            "a head, 5 %",
+            with_head(setting(20_000, &even, 1.0, 0.05)),
+            2.5,
+            true,
+        ),
+        (
+            "a head, 1 %",
+            with_head(setting(20_000, &even, 1.3, 0.01)),
+            2.0,
+            true,
+        ),
+        (
+            "a head, 3 %, behind one answer",
+            with_head(parts(20, 0.03, (1.0, 1), 0.05)),
+            2.5,
+            true,
+        ),
     ] {
         let [mut broken, mut lost, mut speedup] = [0.0; 3];
         for folder in (0..runs).map(|seed| ended(&setting, seed)) {
@@ -147,6 +172,8 @@ fn where_students_cannot_help_the_run_costs_at_most_a_fifth_more_and_loses_no_cl
         (blind(setting(30_000, &[0.99, 0.01], 3.0, 0.05)), "does not pay"),
         (blind(rare(0.005, 3.0)), ""),
         (rare(0.000_5, 3.0), "“2”"),
+        (with_head(setting(30_000, &[0.6, 0.4], 0.0, 0.01)), "does not pay"),
+        (with_head(rare(0.000_5, 3.0)), "“2”"),
         (setting(1_000, &[0.6, 0.4], 3.0, 0.01), "need at least"),
         (light, "the model takes only"),
     ] {
@@ -188,22 +215,108 @@ fn added_files_get_their_own_sample_and_the_earlier_student() {
 }
 
 #[test]
+fn a_head_learns_until_the_rest_can_be_proved_and_then_uses_most_of_the_limit() {
+    for lose in [0.05, 0.01] {
+        let setting = with_head(setting(27_000, &[0.1; 10], 1.1, lose));
+        let folders = Vec::from_iter((0..5).map(|seed| ended(&setting, seed)));
+        let mut unlearned = 0.0;
+        for folder in &folders {
+            let stages = folder.stages();
+            assert!(
+                stages.starts_with("Teach Ask See Ask Ask") && !stages.contains("Learn"),
+                "{stages}"
+            );
+            unlearned += folder.rounds.last().unwrap().findings.model.images as f64 / 27_000.0 / 5.0;
+        }
+        let changed = folders.iter().map(Folder::changed).sum::<f64>() / 5.0;
+        println!("{}: {changed}, {unlearned}", folders[0].stages());
+        assert!(changed > 0.6 * lose && unlearned < 0.06, "{changed}, {unlearned}");
+    }
+}
+
+#[test]
+fn only_a_large_folder_trains_a_small_net_to_replace_the_head_and_other_workers_answer_meanwhile() {
+    let crew = Crew {
+        workers: 2,
+        width: 8,
+        gpus: 0,
+    };
+    for (images, is_large) in [(90_000, false), (20_000_000, true)] {
+        let setting = Setting {
+            crew,
+            ..with_head(setting(images, &[0.1; 10], 2.0, 0.05))
+        };
+        let folder = ended(&setting, 0);
+        let training = folder
+            .rounds
+            .iter()
+            .find(|round| matches!(round.stage, Stage::Learn(_)));
+        assert_eq!(
+            training.is_some_and(|round| round.findings.answered > 1_000),
+            is_large,
+            "{}",
+            folder.stages()
+        );
+        assert_eq!(folder.final_student() == Some(StudentKind::Net), is_large);
+    }
+}
+
+#[test]
+fn eight_gpus_learn_only_if_that_saves_elapsed_time_and_otherwise_prove_float16() {
+    let on_gpus = |images: u64, separation: f32, float16: f64| {
+        let setting = Setting {
+            model: 0.03,
+            crew: Crew {
+                workers: 1,
+                width: 8,
+                gpus: 8,
+            },
+            float16,
+            ..setting(images, &[0.6, 0.4], separation, 0.05)
+        };
+        ended(&setting, 0)
+    };
+    // One core would train a student for these 150 s.
+    assert_eq!(on_gpus(5_000, 3.0, 0.4).stages(), "Teach Model");
+    let easy = on_gpus(50_000, 3.0, 0.8);
+    assert_eq!(easy.final_student(), Some(StudentKind::Net));
+    assert!(easy.elapsed_speedup() > 2.5 && easy.elapsed_speedup() <= easy.speedup());
+    let hard = on_gpus(50_000, 0.0, 0.4);
+    assert!(matches!(hard.final_student(), Some(StudentKind::Variant(variant)) if variant.float16));
+    assert!(
+        hard.elapsed_speedup() > 1.8,
+        "{}: {}",
+        hard.stages(),
+        hard.elapsed_speedup()
+    );
+}
+
+#[test]
 fn sixty_four_workers_are_forty_times_as_fast_as_one_on_ten_million_images() {
-    let folder = ended(&setting(10_000_000, &[0.1; 10], 1.3, 0.05), 0);
-    let seconds = |workers: u64| {
+    let seconds = |workers: u32| {
+        let crew = Crew {
+            workers,
+            width: workers,
+            gpus: 0,
+        };
+        let folder = ended(
+            &Setting {
+                crew,
+                ..setting(10_000_000, &[0.1; 10], 1.3, 0.05)
+            },
+            0,
+        );
         let of_round = |(next, round): (&Next, &Round)| {
-            // A training is one unit. Other units have at least the 64 images of a lesson.
+            // A unit has at least the 64 images of a lesson.
             let units = next.images.div_ceil(64).max(1);
-            round.findings.seconds * units.div_ceil(workers) as f64 / units as f64 + START + DRAW * 1e7
+            let answering = round.findings.model.seconds + round.findings.student.seconds;
+            let shared = answering * units.div_ceil(workers.into()) as f64 / units as f64;
+            shared.max(round.findings.elapsed) + START + DRAW * 1e7
         };
         COMMAND * 1e7 + folder.nexts.iter().zip(&folder.rounds).map(of_round).sum::<f64>()
     };
     let [one, many] = [1, 64].map(seconds);
-    println!(
-        "{}: {:.1}× as fast as the model; {one:.0} s with one worker, {many:.0} s with 64",
-        folder.stages(),
-        folder.speedup()
-    );
+    println!("{one:.0} s with one worker, {many:.0} s with 64");
     assert!(one >= 40.0 * many, "{one} s, {many} s");
 }
 

@@ -74,7 +74,7 @@ pub struct KeptObject {
 /// The step that has answered, and the limits of its finding. Without any limit, the answer serves all views.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Header<'a> {
+pub(in crate::predict) struct Header<'a> {
     #[serde(borrow)]
     pub(super) step: Cow<'a, str>,
     /// The lowest threshold that it serves for all classes.
@@ -188,7 +188,7 @@ impl KeptAnswer {
         .ok()
     }
 
-    pub(super) fn decode(&self) -> anyhow::Result<(Header<'_>, Finding)> {
+    pub(in crate::predict) fn decode(&self) -> anyhow::Result<(Header<'_>, Finding)> {
         let (header, mut finding): (Header, Finding) = serde_json::from_str(&self.json)
             .context("a kept answer cannot be read; if a newer release wrote it, upgrade imgcalc")?;
         if let Finding::Vector { values } = &mut finding {

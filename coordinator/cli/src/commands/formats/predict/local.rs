@@ -102,24 +102,50 @@ impl LocalRun<'_> {
         }
     }
 
-    /// Runs the tasks of one step. A training that has failed has no outcome.
+    /// Runs the tasks of one step. A training or a fit that has failed has no outcome.
     async fn step(&mut self, tasks: &[Task]) -> anyhow::Result<Vec<Option<Outcome>>> {
-        let [task @ Task::Prediction(first), ..] = tasks else {
+        let [.., task @ Task::Prediction(last)] = tasks else {
             bail!("the plan has no next step");
         };
-        // This step needs the memory of the nets.
-        if matches!(first.step, PredictionStep::Write { .. }) {
-            self.end_worker().await;
-        }
-        let outcome = match &first.step {
+        let is_training = |task: &&Task| matches!(task, Task::Prediction(task) if matches!(task.step, PredictionStep::Learn { .. }));
+        let signals = self.signals;
+        let device = self.device;
+        let trainings = try_join_all(
+            tasks
+                .iter()
+                .filter(is_training)
+                .map(|task| train(task, device, signals)),
+        );
+        let outcome = match &last.step {
             PredictionStep::Learn { .. } => {
                 note!("{}", Activity::Learn.in_words());
-                return try_join_all(tasks.iter().map(|task| train(task, self.device, self.signals))).await;
+                return trainings.await;
             }
-            PredictionStep::Answer { .. } => self.answer(task).await?,
-            step => block_in_place(|| self.without_nets(step))?,
+            PredictionStep::Answer { .. } => {
+                let (mut outcomes, answered) = tokio::try_join!(trainings, self.answer(task))?;
+                outcomes.push(Some(answered));
+                return Ok(outcomes);
+            }
+            PredictionStep::Fit { .. } => return Ok(vec![self.fit(task).await?]),
+            step => {
+                // It needs the memory of the nets.
+                if matches!(step, PredictionStep::Write { .. }) {
+                    self.end_worker().await;
+                }
+                block_in_place(|| self.without_nets(step))?
+            }
         };
         Ok(vec![Some(outcome)])
+    }
+
+    async fn fit(&mut self, task: &Task) -> anyhow::Result<Option<Outcome>> {
+        let mut worker = self
+            .worker
+            .take()
+            .map_or_else(|| WorkerProcess::for_answers(self.device), Ok)?;
+        let outcome = worker.run(task, self.signals, |_| {}).await;
+        self.worker = outcome.is_ok().then_some(worker);
+        unless_failed(outcome)
     }
 
     fn without_nets(&mut self, step: &PredictionStep) -> anyhow::Result<Outcome> {
@@ -144,7 +170,7 @@ impl LocalRun<'_> {
             ..
         } = found
         {
-            let answers_all = !matches!(activity, Activity::Census | Activity::FindUnsure);
+            let answers_all = !matches!(activity, Activity::Census | Activity::FindUnsure | Activity::See);
             self.activity = activity;
             self.round_rows = (answers_all && shards == 0).then_some(images);
         }
@@ -207,6 +233,11 @@ async fn train(task: &Task, device: &Device, signals: &Signals) -> anyhow::Resul
     let mut trainer = WorkerProcess::for_training(device)?;
     let outcome = trainer.run(task, signals, |_| {}).await;
     trainer.end().await;
+    unless_failed(outcome)
+}
+
+/// The run goes on without a student that could not learn.
+fn unless_failed(outcome: anyhow::Result<Outcome>) -> anyhow::Result<Option<Outcome>> {
     match outcome {
         Err(error) if !error.is::<Exit>() => {
             note!("warning: a student was not trained: {error:#}");

@@ -3,30 +3,30 @@
 use super::Args;
 use super::identity::{self, Identity};
 use crate::run::model::ModelArgs;
-use crate::run::weights::{CHEAP, add_weights, name_of};
-use crate::show::output::Exit;
+use crate::run::protect::ProtectArgs;
+use crate::run::weights::{CHEAP, name_of};
 use anyhow::{Context, ensure};
 use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::Nets;
-use imgcalc_data::{Base, local_files};
+use imgcalc_data::predict::{Nets, store_frozen_net};
+use imgcalc_data::{Base, hub, local_files};
 use imgcalc_infer::steps;
 use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::job::prediction::{Faster, Method};
 use imgcalc_planning::spec::folder;
-use imgcalc_planning::students::predict::Limits;
+use imgcalc_planning::students::predict::{Limits, NO_STUDENTS};
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::{Answer, MODEL_BYTES_MAX, ModelFacts};
 use imgcalc_shared::package::{InputType, Package};
+use imgcalc_shared::predict::FrozenNet;
 use imgcalc_shared::task::TaskId;
-use imgcalc_shared::training::Net;
 use std::path::Path;
-use std::process::Stdio;
 
 const LOSE: f64 = 0.01;
-/// With fewer images, no student is trained, and so no weights are fetched.
-pub(super) const PRETRAINED_IMAGES_MIN: usize = 1_000;
+/// With fewer images, no student learns, and so no weights are fetched.
+pub(super) const FROZEN_IMAGES_MIN: usize = 1_000;
+const WEIGHTS_BYTES_MAX: u64 = 64 << 20;
 /// The seconds that a package is taken to need for an image, with early steps and without. They decide only the number of tasks.
 const PACKAGE_SECONDS: [f64; 2] = [0.002, 0.02];
 
@@ -45,7 +45,7 @@ pub(super) struct Answerer {
 }
 
 impl Answerer {
-    /// Puts the nets into the table's base. `images` counts those of the source, up to [`PRETRAINED_IMAGES_MIN`].
+    /// Puts the nets into the table's base. `images` counts those of the source, up to [`FROZEN_IMAGES_MIN`].
     pub(super) fn open(
         arguments: &Args,
         base: &Base,
@@ -122,29 +122,30 @@ impl Answerer {
         if !arguments.faster {
             return Ok(answerer);
         }
-        let limits = arguments.limits(&setup)?;
-        if !setup.model.takes_students() {
-            answerer.refusal = Some("they serve only classifiers, and detectors with --loss images");
+        let mut limits = arguments.limits(&setup)?;
+        let takes_students = setup.model.takes_students();
+        if !takes_students {
+            // Only a variant of the model could answer. That protects classes only for a detector.
+            let has_classes = setup.model.kind.detects();
+            if images < FROZEN_IMAGES_MIN || !has_classes && arguments.protection != ProtectArgs::default() {
+                answerer.refusal = Some(NO_STUDENTS);
+                return Ok(answerer);
+            }
+            limits.protect.take_if(|_| !has_classes);
+            answerer.faster = Some(Faster::new(setup, limits, Vec::new(), format, None));
             return Ok(answerer);
         }
-        let mut weights = None;
-        if facts.seconds >= folder::LIGHT_SECONDS && images >= PRETRAINED_IMAGES_MIN {
-            match add_weights(
-                base,
-                &Net::MobilenetV4ConvSmall {},
-                CHEAP,
-                "a student starts from them",
-                Stdio::piped(),
-            ) {
-                Ok(found) => weights = Some(found),
-                Err(why) if why.is::<Exit>() => return Err(why),
+        let mut frozen = None;
+        if facts.seconds >= folder::LIGHT_SECONDS && images >= FROZEN_IMAGES_MIN {
+            match frozen_net(base) {
+                Ok(net) => frozen = Some(net),
                 Err(why) => note!("going on with a small student, and without a pretrained one: {why:#}"),
             }
         }
         let stored =
             columns.filter(|own| own.is_scaled && has_geometry(own, &students_package(&setup, format)));
-        let (students, format) = folder::students(facts, &setup, weights, stored.map(|own| own.format))?;
-        answerer.faster = Some(Faster::new(setup, limits, students, format));
+        let (students, format) = folder::students(facts, &setup, stored.map(|own| own.format))?;
+        answerer.faster = Some(Faster::new(setup, limits, students, format, frozen));
         Ok(answerer)
     }
 
@@ -160,6 +161,7 @@ impl Answerer {
     pub(super) fn takes(&mut self, columns: &Converted) -> bool {
         let package = &self.package;
         let (package, format, is_scaled) = match (&self.faster, &package.students) {
+            (Some(faster), _) if faster.students.is_empty() => (package.clone(), None, false),
             (Some(faster), _) => (
                 students_package(&faster.setup, faster.format),
                 Some(faster.format),
@@ -202,6 +204,15 @@ impl Answerer {
         }
         why.is_empty()
     }
+}
+
+fn frozen_net(base: &Base) -> anyhow::Result<FrozenNet> {
+    note!("getting the weights {CHEAP}; a student learns from their features");
+    let weights = hub::download(CHEAP, "model.safetensors", WEIGHTS_BYTES_MAX)?;
+    store_frozen_net(
+        base,
+        &weights.with_context(|| format!("{CHEAP} has no model.safetensors"))?,
+    )
 }
 
 fn students_package(setup: &ModelSetup, format: Format) -> Package {

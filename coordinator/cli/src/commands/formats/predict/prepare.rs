@@ -1,12 +1,14 @@
 //! Checks what the user has asked for, and puts all that workers need into the table's hidden folder.
 
 use super::local::cpu_seconds;
-use super::nets::{Answerer, PRETRAINED_IMAGES_MIN};
+use super::nets::{Answerer, FROZEN_IMAGES_MIN};
 use super::{Args, identity};
 use anyhow::{Context, bail, ensure};
 use imgcalc_data::Base;
 use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::{CocoLabels, Listed, Place, Request, Run, Source, TableLock, choose_sibling};
+use imgcalc_data::predict::{
+    CocoLabels, Listed, Place, Request, Run, Source, TableLock, adopt_features, choose_sibling,
+};
 use imgcalc_planning::job::JobKind;
 use imgcalc_planning::job::prediction::Prediction;
 use imgcalc_program::{arguments, note, printable, printable_path};
@@ -15,7 +17,7 @@ use imgcalc_shared::model::Answer;
 use imgcalc_shared::task::{Failure, JobRun};
 use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU64;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of files that the command itself lists.
@@ -43,14 +45,7 @@ impl Prepared {
     ) -> anyhow::Result<(Prepared, Option<TableLock>)> {
         let (source_text, columns) = arguments.source()?;
         let source = Source::open(&source_text, place)?;
-        let images = count_images(
-            &source,
-            if arguments.faster {
-                PRETRAINED_IMAGES_MIN
-            } else {
-                1
-            },
-        )?;
+        let images = count_images(&source, if arguments.faster { FROZEN_IMAGES_MIN } else { 1 })?;
         let mut is_new = place.is_new();
         // Another command may have replaced the table between the reading of its record and of its file.
         let base = place.open().or_else(|error| {
@@ -67,6 +62,7 @@ impl Prepared {
         if !is_on_group {
             wait_for_group(&base, place)?;
         }
+        let started = Instant::now();
         let checked = Answerer::open(arguments, &base, images, columns.as_ref()).and_then(|answerer| {
             arguments.check_model(&answerer, place)?;
             Ok((
@@ -100,6 +96,13 @@ impl Prepared {
         places.extend(place.worker_places());
         places.extend(request.columns.iter().map(|(url, _)| url.clone()));
         places.extend(choose_sibling(&base, &request)?);
+        if answerer
+            .faster
+            .as_ref()
+            .is_some_and(|faster| faster.frozen.is_some())
+        {
+            adopt_features(&base, &request)?;
+        }
         let prediction = Prediction {
             run: JobRun {
                 base: base.url().into(),
@@ -111,7 +114,7 @@ impl Prepared {
             method: answerer.method(),
             values: answerer.values,
             image_seconds: answerer.seconds,
-            setup_seconds: cpu_seconds() + children_seconds(),
+            setup_seconds: (cpu_seconds() + children_seconds()).max(started.elapsed().as_secs_f64()),
         };
         Ok((
             Prepared {

@@ -1,23 +1,20 @@
-//! Says what a table holds, and what `--faster` has proved and gained.
+//! Says what a table holds.
 
+use super::faster::Faster;
 use super::nets::Answerer;
 use super::usage::UsageSummary;
 use crate::show::{lead, output};
 use anyhow::bail;
-use imgcalc_client::lead::classes;
-use imgcalc_client::units::{self, grouped, limit, percent};
+use imgcalc_client::units::{self, grouped, percent};
 use imgcalc_data::predict::{Correction, Counts, Place, TableSummary};
-use imgcalc_planning::students::predict::{Gain, Proof, alarm};
+use imgcalc_planning::students::predict::alarm;
 use imgcalc_program::printable;
-use imgcalc_shared::predict::{Round, Stage};
 use serde::Serialize;
 use std::num::NonZeroU16;
 
 /// The most classes and errors in the text. The JSON has all classes, and the table all errors.
 const CLASSES_MAX: usize = 12;
 const ERRORS_MAX: usize = 3;
-const OUTDATED: &str = "Files have been deleted or changed since the proof, which was about the files of that time. The student's mistakes may be a \
-                        larger share of those that remain, and may be all that is left of a class. For a new proof, change --lose; the model's answers are kept.";
 
 /// The field names are part of the public interface.
 #[derive(Serialize)]
@@ -65,19 +62,6 @@ struct Audit {
     alarm: Option<String>,
 }
 
-#[derive(Default, Serialize)]
-struct Faster {
-    lose: Option<f64>,
-    /// One for each time that a student has answered new files.
-    proofs: Vec<Proof>,
-    /// Whether files have been deleted or changed since. The proofs then say nothing about the shares among the others.
-    is_outdated: bool,
-    /// Why the model has answered the latest files alone.
-    no_students: Option<String>,
-    /// Of all runs with these limits.
-    gain: Option<Gain>,
-}
-
 impl Summary {
     /// `uncounted_seconds` is the CPU time of the run that no round has counted.
     pub(super) fn of(
@@ -88,26 +72,7 @@ impl Summary {
     ) -> Summary {
         let rounds = &table.rounds;
         let audited = || rounds.iter().map(|round| round.findings.audit.all);
-        let faster = answerer.faster.as_ref().map(|faster| {
-            let job = faster.after(rounds, table.listing, 0);
-            let is_current =
-                |round: &&Round| round.limits == Some(faster.limits.digest()) && round.listing == job.listing;
-            let why = |round: &Round| match &round.stage {
-                Stage::Model { why } if !why.is_empty() => Some(why.clone()),
-                _ => None,
-            };
-            Faster {
-                lose: Some(faster.limits.lose),
-                proofs: job.proofs(),
-                is_outdated: table.has_lost_rows,
-                no_students: rounds.iter().filter(is_current).find_map(why),
-                gain: job.gain(uncounted_seconds),
-            }
-        });
-        let refused = answerer.refusal.map(|why| Faster {
-            no_students: Some(why.into()),
-            ..Faster::default()
-        });
+        let faster = Faster::of(&table, answerer, uncounted_seconds);
         let (passed_over, passed_example) = table.passed_over;
         Summary {
             out: place.to_string(),
@@ -136,7 +101,7 @@ impl Summary {
                 limit: students.changes_max,
                 alarm: alarm(students, &answerer.package.classes, rounds),
             }),
-            faster: faster.or(refused),
+            faster,
         }
     }
 
@@ -283,83 +248,5 @@ impl Audit {
                 percent(Some(self.limit))
             ),
         }
-    }
-}
-
-/// What a proof has measured, and what it does not cover.
-fn about_sample(proof: &Proof) -> Vec<String> {
-    let protection = proof.protection.as_ref();
-    let suspects = classes::suspects(protection);
-    let mut sentences = vec![format!(
-        "In a fresh random sample of {} images, the student would have changed {}{}; its threshold was set to allow that many, so the table's share may differ.",
-        grouped(proof.images),
-        grouped(if suspects.is_some() {
-            proof.changed_before_repair
-        } else {
-            proof.changed
-        }),
-        if suspects.is_some() {
-            " without a repair"
-        } else {
-            ""
-        },
-    )];
-    sentences.extend(suspects);
-    sentences.extend(classes::deferred(&proof.deferred));
-    sentences.extend(proof.classes.iter().map(classes::measured));
-    sentences.extend(classes::unprotected(protection));
-    sentences.push("The proof covers the answers of all files together, not a single subfolder.".into());
-    let scale = if proof.is_calibrated {
-        "The student's confidences are mapped to the model's scale, without a proof"
-    } else {
-        "Any confidences of the student are on its own scale"
-    };
-    sentences.push(format!(
-        "{scale}; to prove a cut-off, give it as --threshold; the model's answers are kept."
-    ));
-    sentences
-}
-
-impl Faster {
-    fn text(&self) -> String {
-        let mut sentences = Vec::new();
-        if self.is_outdated && !self.proofs.is_empty() {
-            sentences.push(OUTDATED.into());
-        } else if let Some((proof, lose)) = self.proofs.last().zip(self.lose) {
-            let recalls = proof
-                .classes
-                .iter()
-                .map(|check| format!(", and the table {}", classes::proved(check)));
-            let scope = if self.proofs.len() > 1 {
-                format!(
-                    " Each of {} runs has proved that for its own files; the latest follows.",
-                    self.proofs.len()
-                )
-            } else {
-                String::new()
-            };
-            sentences.push(format!(
-                "With 95 % certainty, at most {} of the answers differ from the model's{}.{scope}",
-                limit(lose),
-                recalls.collect::<String>()
-            ));
-            sentences.extend(about_sample(proof));
-        }
-        let whose = if self.proofs.is_empty() {
-            "No student has answered"
-        } else {
-            "No student has answered the latest files"
-        };
-        sentences.extend(
-            self.no_students
-                .iter()
-                .map(|why| format!("{whose}, because {}.", printable(why))),
-        );
-        sentences.extend(self.gain.iter().filter(|gain| !self.proofs.is_empty() || gain.seconds >= 60.0).map(|gain| {
-            let [own, model] = [gain.seconds, gain.model_seconds].map(units::duration);
-            let verdict = if gain.speedup > 1.0 { format!("{:.1}× as fast", gain.speedup) } else { format!("{:.0} % more", 100.0 / gain.speedup - 100.0) };
-            format!("With all set-up, this took {own} of CPU or GPU time. The model alone would have taken about {model}, so that is {verdict}.")
-        }));
-        sentences.join(" ")
     }
 }

@@ -1,7 +1,7 @@
 //! A simulated folder, whose students have Gaussian scores.
 
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::predict::{Findings, Guess, Learned, draw};
+use imgcalc_shared::predict::{Crew, Findings, FittedHead, Guess, Learned, Spent, VariantTrial, draw};
 use imgcalc_shared::random::Random;
 use imgcalc_shared::task::Lesson;
 use serde_json::json;
@@ -15,6 +15,9 @@ use crate::students::predict::*;
 const MODEL: f64 = 0.118;
 const DECODING: f64 = 0.000_7;
 const NET: f64 = 0.003_6;
+const FROZEN: f64 = 0.006;
+/// An estimate for each example of a head.
+const FIT: f64 = 0.000_2;
 pub(super) const COMMAND: f64 = 0.000_015;
 pub(super) const DRAW: f64 = 0.000_000_1;
 pub(super) const START: f64 = 2.0;
@@ -28,6 +31,7 @@ pub(super) struct Image {
     ease: f32,
     /// The class that it looks like.
     apparent: u16,
+    is_in_pool: bool,
 }
 
 #[derive(Clone)]
@@ -43,6 +47,10 @@ pub(super) struct Setting {
     pub(super) has_errors: bool,
     pub(super) model: f64,
     pub(super) limits: Limits,
+    pub(super) has_frozen_net: bool,
+    pub(super) crew: Crew,
+    /// The share of the model's time that it takes in float16.
+    pub(super) float16: f64,
 }
 
 pub(super) struct Folder {
@@ -69,6 +77,13 @@ pub(super) fn setting(images: u64, shares: &[f64], separation: f32, lose: f64) -
         hidden: (0.0, 1),
         has_errors: false,
         model: MODEL,
+        has_frozen_net: false,
+        crew: Crew {
+            workers: 1,
+            width: 1,
+            gpus: 0,
+        },
+        float16: 1.0,
         limits: Limits {
             lose,
             protect: Some(Vec::new()),
@@ -95,7 +110,7 @@ impl Folder {
         let facts = serde_json::from_value(facts).unwrap();
         let setup = folder::model_setup(&facts);
         let mut folder = Folder {
-            students: folder::students(&facts, &setup, None, None).unwrap(),
+            students: folder::students(&facts, &setup, None).unwrap(),
             setup,
             setting: setting.clone(),
             random: Random::new(seed, "folder"),
@@ -135,6 +150,7 @@ impl Folder {
                     class
                 },
                 class,
+                is_in_pool: false,
                 ease: self.random.normal() as f32,
             });
             self.more -= 1;
@@ -157,13 +173,17 @@ impl Folder {
             limits: &self.setting.limits,
             students: &self.students.0,
             format: self.students.1,
+            frozen: self
+                .setting
+                .has_frozen_net
+                .then_some(FrozenNet(Digest::of(b"frozen"))),
             listing: self.listing,
             open: self.open.len() as u64 + self.more,
             rounds: &self.rounds,
         }
     }
 
-    /// A student's `bytes` count its trainings.
+    /// A student's `bytes` count its trainings, or the doublings of a head's examples.
     fn guess(&self, image: Image, student: &ObjectRef) -> Guess {
         let score = self.setting.separation * (0.9 + 0.1 * student.bytes as f32) + image.ease;
         let wrong = (image.class + 1) % self.setting.shares.len() as u16;
@@ -184,7 +204,17 @@ impl Folder {
         while self.job().open > 0 {
             assert!(self.rounds.len() < 40, "{:?}", self.nexts.last());
             let next = self.job().next();
-            let findings = self.findings(&next, validation);
+            let mut findings = self.findings(&next, validation);
+            let width = f64::from(self.setting.crew.width);
+            findings.crew = self.setting.crew;
+            findings.model_elapsed = findings.model.seconds;
+            findings.elapsed = findings.elapsed.max(findings.seconds / width);
+            if next.stage.fits_head().is_some() {
+                let head = self.fit(findings.answered);
+                findings.seconds += head.elapsed;
+                findings.elapsed += head.elapsed;
+                findings.head = Some(head);
+            }
             let limits = Some(self.setting.limits.digest());
             self.rounds.push(Round {
                 stage: next.stage.clone(),
@@ -195,6 +225,37 @@ impl Folder {
             self.nexts.push(next);
         }
         self
+    }
+
+    /// With so many answers that no round has counted yet.
+    fn fit(&mut self, more: u64) -> FittedHead {
+        let asked = self
+            .rounds
+            .iter()
+            .filter(|round| matches!(round.stage, Stage::Ask { .. }));
+        let examples = more + asked.map(|round| round.findings.answered).sum::<u64>();
+        let head = object((examples / 256).max(1).ilog2() as usize);
+        let mut open = std::mem::take(&mut self.open);
+        open.sort_by_cached_key(|&image| (!image.is_in_pool, self.guess(image, &head).confidence.to_bits()));
+        let pool = open.iter().filter(|image| image.is_in_pool).count();
+        let quantile = |nth: usize| self.guess(open[(2 * nth + 1) * pool / 128], &head).confidence;
+        let confidences = (0..64).map(quantile).collect();
+        // Every tenth image of a ranking is random.
+        for position in (9..pool.min(4_096)).step_by(10) {
+            open.swap(
+                position,
+                position + self.random.below((pool - position) as u64) as usize,
+            );
+        }
+        self.open = open;
+        FittedHead {
+            ranking: head.clone(),
+            head,
+            examples,
+            pool: pool as u64,
+            confidences,
+            elapsed: FIT * examples as f64,
+        }
     }
 
     fn findings(&mut self, next: &Next, validation: &mut Vec<Image>) -> Findings {
@@ -212,11 +273,20 @@ impl Folder {
                 net_seconds: NET,
                 guesses,
             });
-            found.seconds = courses[0].seconds + START;
-            return found;
+            found.elapsed = courses[0].seconds + START;
         }
         let before = self.job().open;
-        let count = draw(&mut self.open, next.images as usize, self.random.next()).len();
+        let count = (next.images as usize).min(self.open.len());
+        if !matches!(next.stage, Stage::Ask { head: Some(_), .. }) {
+            draw(&mut self.open, count, self.random.next());
+        }
+        if let Stage::See(_) = next.stage {
+            self.open[..count]
+                .iter_mut()
+                .for_each(|image| image.is_in_pool = true);
+            found.seconds = FROZEN * next.images as f64;
+            return found;
+        }
         let images: Vec<Image> = self.open.drain(..count).collect();
         let mut asked = 0;
         let mut errors = 0;
@@ -241,11 +311,13 @@ impl Folder {
                     found.classes.push(vec![image.class]);
                     if let Stage::Prove(gate) = stage {
                         found.guesses.push(guess(gate));
+                    } else if let Stage::Ask { head: Some(head), .. } = stage {
+                        found.guesses.push(self.guess(image, &head.head));
                     }
                 }
             }
         }
-        let asked = asked * next.images / images.len() as u64;
+        let asked = asked * next.images / images.len().max(1) as u64;
         found.answered = if matches!(next.stage, Stage::TeachUnsure(..)) {
             asked
         } else {
@@ -258,17 +330,40 @@ impl Folder {
             images: asked,
             seconds: asked as f64 * self.setting.model,
         };
-        let each = match next.stage {
+        let unseen = images.iter().filter(|image| !image.is_in_pool).count() as f64 / count.max(1) as f64;
+        let frozen = FROZEN * if next.images > SIMULATED_MAX { 1.0 } else { unseen };
+        let float16 = self.setting.float16 * self.setting.model;
+        let each = match &next.stage {
             Stage::Teach { .. } => DECODING,
-            Stage::TeachUnsure(..) | Stage::Prove(_) | Stage::Cascade(_) => DECODING + NET,
-            Stage::Package | Stage::Model { .. } | Stage::Learn(_) => 0.0,
+            Stage::Ask { .. } => frozen,
+            Stage::Compare(variants) => {
+                found
+                    .variants
+                    .extend(variants.iter().map(|&variant| VariantTrial {
+                        variant,
+                        file: object(50),
+                        spent: Spent {
+                            images: asked,
+                            seconds: asked as f64 * float16,
+                        },
+                        model_seconds: found.model.seconds,
+                        changed: 0,
+                    }));
+                variants.len() as f64 * float16
+            }
+            Stage::TeachUnsure(_, gate) | Stage::Prove(gate) | Stage::Cascade(gate) => match gate.kind {
+                StudentKind::Net => DECODING + NET,
+                StudentKind::Head(_) => frozen,
+                StudentKind::Variant(_) => float16,
+            },
+            Stage::Package | Stage::Model { .. } | Stage::Learn(_) | Stage::See(_) => 0.0,
         };
         found.student = Spent {
             images: next.images,
             seconds: next.images as f64 * each,
         };
-        found.seconds = found.model.seconds + found.student.seconds;
-        if matches!(next.stage, Stage::Teach { .. } | Stage::TeachUnsure(..)) {
+        found.seconds = found.model.seconds + found.student.seconds + found.elapsed;
+        if next.stage.lesson_format().is_some() && asked > 0 {
             let file = object(100 + self.rounds.len());
             found.lessons.push(Lesson {
                 images: asked as u32,
@@ -285,6 +380,20 @@ impl Folder {
 
     pub(super) fn speedup(&self) -> f64 {
         self.job().gain(0.0).unwrap().speedup
+    }
+
+    pub(super) fn elapsed_speedup(&self) -> f64 {
+        self.job().gain(0.0).unwrap().elapsed.unwrap().speedup
+    }
+
+    /// The share of all answers that students have changed.
+    pub(super) fn changed(&self) -> f64 {
+        let [images, changed] = [0, 1].map(|side| self.counts.iter().map(|counts| counts[side]).sum::<f64>());
+        changed / images
+    }
+
+    pub(super) fn final_student(&self) -> Option<StudentKind> {
+        Some(self.rounds.last()?.stage.gate()?.kind)
     }
 
     /// Whether the table breaks a limit that its summary states.
