@@ -86,9 +86,10 @@ fn counted(rows: u64, open_images: u64, open_shards: u64) -> PredictionOutcome {
 }
 
 fn drawn(units: u32, activity: Activity) -> PredictionOutcome {
+    let courses = if activity == Activity::Learn { units } else { 0 };
     PredictionOutcome::Drawn {
-        units,
-        courses: 0,
+        units: units - courses,
+        courses,
         images: units.into(),
         shards: 0,
         activity,
@@ -183,7 +184,10 @@ fn a_whole_plan_with_a_census_and_a_damaged_answer() {
 fn a_run_fails_with_any_task_but_a_training_and_without_a_usable_image() {
     let state = |activity: Activity, units: u32, errors: u64| {
         let mut plans = plans(&prediction(Method::Plain), 1, |step, usual| match (step, usual) {
-            (PredictionStep::Answer { .. } | PredictionStep::Learn { .. }, _) => None,
+            (
+                PredictionStep::Answer { .. } | PredictionStep::Learn { .. } | PredictionStep::Fit { .. },
+                _,
+            ) => None,
             (PredictionStep::Draw { .. }, _) => Some(drawn(units, activity)),
             (_, PredictionOutcome::Published { rows, summary, .. }) => Some(PredictionOutcome::Published {
                 rows,
@@ -195,6 +199,7 @@ fn a_run_fails_with_any_task_but_a_training_and_without_a_usable_image() {
         plans.pop().unwrap().state
     };
     assert_eq!(state(Activity::Learn, 2, 0), JobState::Done);
+    assert_eq!(state(Activity::Ask, 0, 0), JobState::Done);
     assert_eq!(state(Activity::Answer, 0, 0), JobState::Done);
     assert_eq!(
         state(Activity::Answer, 2, 0),

@@ -24,6 +24,9 @@ const STEP_MIN: f64 = 128.0;
 const GROWTH: f64 = 0.4;
 /// A step has at most this share of the images that still need the model, because learning lowers their number.
 const NEEDED_SHARE: f64 = 0.5;
+/// They are counted as if the proof allowed this multiple of the expected changes. An image that is asked for needlessly is lost time,
+/// but one that is left over is only a lost lesson.
+const LUCK: f64 = 1.25;
 /// What a step takes besides the model's answers, with the wait of all workers for the fit, may be this share of the time for those.
 const OVERHEAD_MAX: f64 = 0.25;
 const STEPS_MAX: usize = 20;
@@ -106,14 +109,14 @@ impl<'a> Job<'a> {
         let head = self.fitted()?;
         let open = self.open as f64;
         let curve = self.curve();
-        // The images that the model has answered cannot change, so the others may change more.
-        let lose = (self.limits.lose * self.images() as f64 / open).min(self.pooled_loss());
+        let lose = self.open_loss();
         let share = |images: f64| curve.model_share(&head.confidences, provable(lose, images, open));
-        let least = 4.0 / lose;
+        // A smaller sample could miss a class that the head cannot see.
+        let least = self.proof_images() as f64;
         let most = (FIRST_SAMPLE_CHANGES / lose)
             .min(FIRST_SAMPLE_IMAGES)
             .min(open / 2.0);
-        let sizes = std::iter::successors(Some(least.max(100.0)), |images| {
+        let sizes = std::iter::successors(Some(least), |images| {
             Some(images * SIZE_RATIO).filter(|images| *images <= most)
         });
         let answers = |images: f64| images + (open - images).max(0.0) * share(images);
@@ -134,6 +137,11 @@ impl<'a> Job<'a> {
             seconds: unseen * self.frozen_seconds()? + model_share * self.model_seconds(),
             proof_images: images as u64,
         })
+    }
+
+    /// The share of the open images that may change. Those that the model has answered cannot, so it is more than the limit.
+    fn open_loss(&self) -> f64 {
+        (self.limits.lose * self.images() as f64 / self.open as f64).min(self.pooled_loss())
     }
 
     fn curve(&self) -> Curve {
@@ -178,11 +186,13 @@ impl<'a> Job<'a> {
         let overhead = findings.seconds - findings.model.seconds + (self.width() - 1.0) * head.elapsed;
         let least = STEP_MIN.max(overhead / (OVERHEAD_MAX * self.model_seconds()));
 
-        let needed = candidate.model_share * self.open as f64;
+        let open = self.open as f64;
+        let allowed = LUCK * provable(self.open_loss(), candidate.proof_images as f64, open);
+        let share = self.curve().model_share(&head.confidences, allowed);
         let images = (GROWTH * head.examples as f64)
             .max(least)
-            .min(NEEDED_SHARE * needed)
-            .min(candidate.model_share * head.pool as f64)
+            .min(NEEDED_SHARE * share * open)
+            .min(share * head.pool as f64)
             .min(FrozenNet::RANKED_MAX as f64);
         (images >= least && findings.answered > 0).then_some(images as u64)
     }

@@ -15,6 +15,10 @@ pub(super) const FIRST_BUDGET: f64 = 0.04;
 const NEXT_BUDGET: f64 = 0.25;
 /// The time on all cores or GPUs may be this multiple of a budget, because the others go on with the model's answers.
 const WAITING_FACTOR: f64 = 2.0;
+/// A good student needs only a small share of the model's time for all images. So all workers together wait for at most this share of it,
+/// or for the next number of seconds.
+const WAITED_SHARE: f64 = 0.005;
+const WAITED_SECONDS: f64 = 100.0;
 /// A training takes between these seconds. An interrupted one starts anew.
 const SECONDS: [f64; 2] = [2.0, 1_200.0];
 /// With less training, a small net does not catch up with a head.
@@ -42,7 +46,10 @@ impl Job<'_> {
 
     /// The seconds for a training, from those that it may cost.
     fn budget(&self, seconds: f64) -> f64 {
-        (seconds * (WAITING_FACTOR / self.width()).min(1.0)).min(SECONDS[1])
+        let waited = (WAITED_SHARE * self.plain_seconds() / self.width()).max(WAITED_SECONDS);
+        (seconds * (WAITING_FACTOR / self.width()).min(1.0))
+            .min(waited)
+            .min(SECONDS[1])
     }
 
     fn before_training(&self, rival: Option<&Candidate>) -> Progress {

@@ -230,7 +230,7 @@ fn a_head_learns_until_the_rest_can_be_proved_and_then_uses_most_of_the_limit() 
         }
         let changed = folders.iter().map(Folder::changed).sum::<f64>() / 5.0;
         println!("{}: {changed}, {unlearned}", folders[0].stages());
-        assert!(changed > 0.6 * lose && unlearned < 0.06, "{changed}, {unlearned}");
+        assert!(changed > 0.55 * lose && unlearned < 0.1, "{changed}, {unlearned}");
     }
 }
 

@@ -21,6 +21,8 @@ const FIT: f64 = 0.000_2;
 pub(super) const COMMAND: f64 = 0.000_015;
 pub(super) const DRAW: f64 = 0.000_000_1;
 pub(super) const START: f64 = 2.0;
+/// The number of the file of a variant, which is hardly ever wrong.
+const VARIANT: usize = 50;
 /// A larger folder is simulated by a sample of this size.
 const SIMULATED_MAX: u64 = 60_000;
 
@@ -185,7 +187,12 @@ impl Folder {
 
     /// A student's `bytes` count its trainings, or the doublings of a head's examples.
     fn guess(&self, image: Image, student: &ObjectRef) -> Guess {
-        let score = self.setting.separation * (0.9 + 0.1 * student.bytes as f32) + image.ease;
+        let separation = if student.bytes == VARIANT as u64 {
+            5.0
+        } else {
+            self.setting.separation * (0.9 + 0.1 * student.bytes as f32)
+        };
+        let score = separation + image.ease;
         let wrong = (image.class + 1) % self.setting.shares.len() as u16;
         let class = if image.apparent != image.class {
             image.apparent
@@ -277,7 +284,7 @@ impl Folder {
         }
         let before = self.job().open;
         let count = (next.images as usize).min(self.open.len());
-        if !matches!(next.stage, Stage::Ask { head: Some(_), .. }) {
+        if count > 0 && !matches!(next.stage, Stage::Ask { head: Some(_), .. }) {
             draw(&mut self.open, count, self.random.next());
         }
         if let Stage::See(_) = next.stage {
@@ -341,7 +348,7 @@ impl Folder {
                     .variants
                     .extend(variants.iter().map(|&variant| VariantTrial {
                         variant,
-                        file: object(50),
+                        file: object(VARIANT),
                         spent: Spent {
                             images: asked,
                             seconds: asked as f64 * float16,
