@@ -192,17 +192,18 @@ impl Runtime {
 
     /// The same for this model's normalisation only. A GPU then gets the pixels as bytes, if the file allows that.
     pub fn open_model_for(&self, file: &[u8], model: &Model) -> Result<ModelSession, Error> {
-        let Some(input) = self.keeps_shape.then(|| ImageInput::of_floats(file)).flatten() else {
-            return self.open_model(file);
-        };
+        let input = self.keeps_shape.then(|| ImageInput::of_floats(file)).flatten();
         let normalisation = Normalisation::of(model);
-        let session = self.shared(file, normalisation, || {
+        // Shrunk variants are timed in turns, and together they have more shapes than a session keeps plans for.
+        let session = self.shared(file, (normalisation, model.rules.shrink), || {
             // An old set of operators may lack one that is needed.
-            let changed = input.taking_pixels(file, normalisation);
+            let changed = input
+                .as_ref()
+                .and_then(|input| input.taking_pixels(file, normalisation));
             let opened = changed.and_then(|changed| self.model_session(&changed).ok());
             opened.map_or_else(|| self.model_session(file), Ok)
         })?;
-        ModelSession::new(session, Some((input, normalisation)))
+        ModelSession::new(session, input.map(|input| (input, normalisation)))
     }
 
     fn model_session(&self, file: &[u8]) -> Result<Session, Error> {

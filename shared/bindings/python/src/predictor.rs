@@ -4,6 +4,7 @@ use std::ffi::CString;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use imgcalc_infer::steps::{self, Steps};
 use imgcalc_infer::{Error, Input, Predictor, Runtime};
@@ -24,6 +25,8 @@ pub struct PyPredictor {
     predictor: Arc<Predictor>,
     /// The process that has its threads.
     process: u32,
+    /// The smallest halved batch that a warning has named.
+    reported_batch: AtomicUsize,
 }
 
 /// The file of a package, and those of any early nets beside it.
@@ -63,6 +66,7 @@ impl PyPredictor {
         Ok(PyPredictor {
             predictor: Arc::new(opened.map_err(exception)?),
             process: std::process::id(),
+            reported_batch: usize::MAX.into(),
         })
     }
 
@@ -72,8 +76,6 @@ impl PyPredictor {
         py: Python<'py>,
         images: Bound<'py, PyIterator>,
     ) -> PyResult<Vec<Bound<'py, PyDict>>> {
-        let halved_batch = || py.detach(|| self.predictor.last_net().devices().halved_batch);
-        let halved_before = halved_batch();
         let mut job = self.predictor.job();
         let mut answers = Vec::new();
         let mut inputs = Vec::new();
@@ -95,7 +97,9 @@ impl PyPredictor {
             job.add(inputs);
             job.finish()
         });
-        if let Some(images) = halved_batch().filter(|images| Some(*images) != halved_before) {
+        if let Some(images) = py.detach(|| self.predictor.last_net().devices().halved_batch)
+            && images < self.reported_batch.fetch_min(images, Relaxed)
+        {
             let message = CString::new(format!(
                 "the device is short of memory, so batches are halved to {images}"
             ))?;
