@@ -11,13 +11,8 @@ use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The penalty on the squared weights, beside the summed loss, for each feature. Softer targets teach more for each image.
-const PENALTY: f32 = 0.025;
-const TEMPERATURE: f32 = 3.0;
 /// The steps of a first fit, and of one that starts from an earlier head.
 const STEPS: [usize; 2] = [80, 40];
-/// A class is learned only if it is the best for some image, or reaches this probability.
-const LEARNED_FROM: f32 = 0.1;
 /// The logit of the other classes, below the mean of the learned ones.
 const NEVER: f32 = -60.0;
 /// A label's target stays this far from 0 and 1.
@@ -39,6 +34,29 @@ pub enum Link {
     Sigmoid,
 }
 
+/// What a fit minimises.
+#[derive(Clone, Copy, Debug)]
+pub struct Recipe {
+    /// The logits of model and head are divided by it. Softer targets teach more for each image.
+    pub temperature: f32,
+    /// That on the squared weights, beside the summed loss, for each feature.
+    pub penalty: f32,
+    /// A class is learned only if it is the best for some image, or reaches this probability.
+    pub learned_from: f32,
+    /// Whether all features are divided by one deviation. That suits only the outputs of a single layer.
+    pub has_common_scale: bool,
+}
+
+impl Recipe {
+    /// That of [`Head::fit`].
+    const USUAL: Recipe = Recipe {
+        temperature: 3.0,
+        penalty: 0.025,
+        learned_from: 0.1,
+        has_common_scale: false,
+    };
+}
+
 /// The model's probabilities for one image, by class. Those that are left out are 0.
 pub type Target = Vec<(u16, f32)>;
 
@@ -57,11 +75,24 @@ pub struct Head {
 struct Standard {
     mean: Array1<f32>,
     deviation: Array1<f32>,
+    temperature: f32,
 }
 
 impl Head {
     /// `features` has a row for each target, and only finite numbers. A fit from an earlier head takes fewer steps.
     pub fn fit(
+        features: Array2<f32>,
+        targets: &[Target],
+        outputs: usize,
+        link: Link,
+        earlier: Option<&Head>,
+    ) -> Head {
+        Head::fit_with(Recipe::USUAL, features, targets, outputs, link, earlier)
+    }
+
+    /// The same with another recipe.
+    pub fn fit_with(
+        recipe: Recipe,
         mut features: Array2<f32>,
         targets: &[Target],
         outputs: usize,
@@ -69,11 +100,11 @@ impl Head {
         earlier: Option<&Head>,
     ) -> Head {
         let width = features.ncols();
-        let standard = Standard::of(features.view());
+        let standard = Standard::of(features.view(), recipe);
         features -= &standard.mean;
         features /= &standard.deviation;
-        let classes = learned_classes(targets, outputs);
-        let softened = soften(targets, &classes, link);
+        let classes = learned_classes(targets, outputs, recipe.learned_from);
+        let softened = soften(targets, &classes, link, recipe.temperature);
         let earlier = earlier.filter(|head| head.takes(width));
         let mut start = Array2::zeros((classes.len(), width + 1));
         for (class, mut row) in classes.iter().zip(start.rows_mut()) {
@@ -87,7 +118,7 @@ impl Head {
             STEPS[usize::from(earlier.is_some())],
             |point| {
                 let layer = point.view().into_shape_with_order(shape).expect("a whole layer");
-                loss(layer, features.view(), softened.view(), link)
+                loss(layer, features.view(), softened.view(), link, recipe.penalty)
             },
         );
         let rows = found.exact_chunks(width + 1).into_iter();
@@ -139,18 +170,23 @@ impl Head {
 }
 
 impl Standard {
-    fn of(features: ArrayView2<f32>) -> Standard {
+    fn of(features: ArrayView2<f32>, recipe: Recipe) -> Standard {
         let images = features.nrows().max(1) as f32;
         let mean = features.sum_axis(Axis(0)) / images;
         let mut squares = Array1::<f32>::zeros(mean.len());
         for row in features.rows() {
             squares += &(&row - &mean).pow2();
         }
+        if recipe.has_common_scale {
+            let common = squares.mean().unwrap_or(0.0);
+            squares.fill(common);
+        }
         let deviation = (squares / images).sqrt();
         let least = (DEVIATION_MIN * deviation.mean().unwrap_or(0.0)).max(1e-6);
         Standard {
             deviation: deviation.mapv(|deviation| deviation.max(least)),
             mean,
+            temperature: recipe.temperature,
         }
     }
 
@@ -158,7 +194,7 @@ impl Standard {
     fn standardise(&self, row: ArrayView1<f32>) -> Array1<f32> {
         let (weights, bias) = row.split_at(Axis(0), self.mean.len());
         let bias = (bias[0] + weights.dot(&self.mean)) / BIAS_SCALE;
-        Array1::from_iter((&weights * &self.deviation).into_iter().chain([bias])) / TEMPERATURE
+        Array1::from_iter((&weights * &self.deviation).into_iter().chain([bias])) / self.temperature
     }
 
     /// Undoes [`Standard::standardise`].
@@ -166,17 +202,22 @@ impl Standard {
         let (weights, bias) = row.split_at(Axis(0), self.mean.len());
         let weights = &weights / &self.deviation;
         let bias = BIAS_SCALE * bias[0] - weights.dot(&self.mean);
-        Vec::from_iter(weights.into_iter().chain([bias]).map(|value| value * TEMPERATURE))
+        Vec::from_iter(
+            weights
+                .into_iter()
+                .chain([bias])
+                .map(|value| value * self.temperature),
+        )
     }
 }
 
-fn learned_classes(targets: &[Target], outputs: usize) -> Vec<u16> {
+fn learned_classes(targets: &[Target], outputs: usize, learned_from: f32) -> Vec<u16> {
     let mut classes = BTreeSet::new();
     for target in targets {
         let least = target.iter().fold(0.0, |best: f32, (_, share)| best.max(*share));
         let likely = target
             .iter()
-            .filter(|(_, share)| *share >= least.min(LEARNED_FROM));
+            .filter(|(_, share)| *share >= least.min(learned_from));
         classes.extend(likely.map(|(class, _)| *class));
     }
     // With a single class, the head would be equally sure of every image.
@@ -187,9 +228,9 @@ fn learned_classes(targets: &[Target], outputs: usize) -> Vec<u16> {
 }
 
 /// A row for each image, and a column for each class.
-fn soften(targets: &[Target], classes: &[u16], link: Link) -> Array2<f32> {
+fn soften(targets: &[Target], classes: &[u16], link: Link, temperature: f32) -> Array2<f32> {
     let mut softened = Array2::zeros((targets.len(), classes.len()));
-    let root = |share: f32| share.powf(1.0 / TEMPERATURE);
+    let root = |share: f32| share.powf(1.0 / temperature);
     for (target, mut row) in targets.iter().zip(softened.rows_mut()) {
         for (class, share) in target {
             if let Ok(column) = classes.binary_search(class) {
@@ -216,6 +257,7 @@ fn loss(
     features: ArrayView2<f32>,
     targets: ArrayView2<f32>,
     link: Link,
+    penalty: f32,
 ) -> (f64, Array1<f32>) {
     let width = features.ncols();
     let weights = layer.slice(s![.., ..width]);
@@ -228,7 +270,7 @@ fn loss(
         (value, slopes.t().dot(&features), slopes.sum_axis(Axis(0)))
     };
     let chunks = (0..features.nrows().div_ceil(CHUNK)).into_par_iter();
-    let penalty = PENALTY * width as f32;
+    let penalty = penalty * width as f32;
     let mut value = f64::from(penalty * weights.pow2().sum());
     let mut gradient = &layer * (2.0 * penalty);
     gradient.column_mut(width).fill(0.0);

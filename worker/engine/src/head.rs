@@ -12,14 +12,24 @@ use crate::{Definition, EngineError, Targets, container, device, weights};
 
 const MAGIC: &str = "imgcalc-features";
 const ARRAY: &str = "features";
-/// The penalty on the squared weights, beside the summed loss, for features whose mean length is 1.
-const PENALTY: f64 = 0.02;
-/// The steps of L-BFGS, the number of them that it remembers, and how often it halves one at most.
-const STEPS: usize = 100;
-const MEMORY: usize = 10;
-const HALVINGS: usize = 20;
-/// A step must gain this share of what its slope promises.
-const GAIN_MIN: f64 = 1e-4;
+
+/// What a head learns from. Both lists have a row for each image.
+pub struct Examples {
+    /// The outputs of the frozen net.
+    pub features: Vec<f32>,
+    /// Their number in a row.
+    pub width: usize,
+    /// The model's.
+    pub probabilities: Vec<f32>,
+}
+
+/// The values of a head.
+pub struct Linear {
+    /// A row for each output.
+    pub weights: Vec<f32>,
+    /// One for each output.
+    pub biases: Vec<f32>,
+}
 
 /// The output layer, if it is a single linear one.
 pub(crate) struct Head {
@@ -36,21 +46,21 @@ impl Head {
         is_linear.then_some(Head { weight, bias })
     }
 
-    /// `weight` has a row for each output.
-    fn set(&self, network: &mut Network, weight: &Tensor, bias: &Tensor) -> Result<(), EngineError> {
+    fn set(&self, network: &mut Network, layer: Linear) -> Result<(), EngineError> {
         let mut values = network.values()?;
-        for (variable, tensor) in [(&self.weight, weight), (&self.bias, bias)] {
-            values.insert(variable.name.clone(), (variable.shape.clone(), numbers(tensor)?));
+        for (variable, numbers) in [(&self.weight, layer.weights), (&self.bias, layer.biases)] {
+            values.insert(variable.name.clone(), (variable.shape.clone(), numbers));
         }
         network.fill(&values)
     }
 
-    /// By logistic regression. `features` are those of the first images of `targets`.
+    /// Sets it to what `learn` makes of `features`, which are those of the first images of `targets`.
     pub(crate) fn fit(
         &self,
         network: &mut Network,
         features: &[impl AsRef<[u8]>],
         targets: &Targets,
+        learn: impl FnOnce(Examples) -> Linear,
     ) -> Result<(), EngineError> {
         let width = self.weight.shape[1];
         let mut all = Vec::new();
@@ -65,33 +75,21 @@ impl Head {
                     .1,
             );
         }
-        let features = Tensor::f_from_slice(&all)?
-            .f_view([-1, width])?
-            .f_to_device(device::device())?;
-        let images = features.size()[0];
-        let mean = features.f_mean_dim(0, false, Kind::Float)?;
-        let centred = features.f_sub(&mean)?;
-        let length = (centred.f_norm()?.f_double_value(&[])? / (images as f64).sqrt()).max(f64::EPSILON);
-        let centred = centred.f_div_scalar(length)?;
-        let indices = Tensor::f_arange(images, (Kind::Int64, device::device()))?;
-        // The last column is the bias. It is scaled so that it moves about as fast as the weights.
-        let bias_scale = 0.1;
-        let parts = |layer: &Tensor| -> Result<_, EngineError> {
-            Ok((
-                layer.f_narrow(1, 0, width)?,
-                layer.f_select(1, width)?.f_mul_scalar(bias_scale)?,
-            ))
-        };
-        let penalty = PENALTY / targets.temperature.powi(2);
-        let loss = |layer: &Tensor| {
-            let (weight, bias) = parts(layer)?;
-            let sum = targets.summed_loss(&centred.f_linear(&weight, Some(&bias))?, &indices)?;
-            Ok(sum.f_add(&weight.f_square()?.f_sum(Kind::Float)?.f_mul_scalar(penalty)?)?)
-        };
-        let start = Tensor::f_zeros([self.bias.shape[0], width + 1], (Kind::Float, device::device()))?;
-        let (weight, bias) = parts(&minimum(start, loss)?)?;
-        let weight = weight.f_div_scalar(length)?;
-        self.set(network, &weight, &bias.f_sub(&weight.f_mv(&mean)?)?)
+        if !all.iter().all(|feature| feature.is_finite()) {
+            return Err(EngineError::BadData(
+                "the frozen net's features are not finite".into(),
+            ));
+        }
+        let mut layer = learn(Examples {
+            probabilities: targets.first(all.len() as i64 / width)?,
+            features: all,
+            width: width as usize,
+        });
+        // The biases have no penalty, so this equals a fit with the offsets in its loss.
+        for (bias, offset) in layer.biases.iter_mut().zip(targets.offsets()?) {
+            *bias -= offset;
+        }
+        self.set(network, layer)
     }
 }
 
@@ -118,14 +116,12 @@ pub fn features(
     if let Some(file) = weights {
         network.fill(&pretrained(file, definition.net(), &network)?)?;
     }
-    let floats = (Kind::Float, Device::Cpu);
-    let identity = Tensor::f_eye(width.into(), floats)?;
     if let Some(head) = Head::of(&network) {
-        head.set(
-            &mut network,
-            &identity,
-            &Tensor::f_zeros([i64::from(width)], floats)?,
-        )?;
+        let identity = Linear {
+            weights: numbers(&Tensor::f_eye(width.into(), (Kind::Float, Device::Cpu))?)?,
+            biases: vec![0.0; width.into()],
+        };
+        head.set(&mut network, identity)?;
     }
     let input = Input::normalised(normalisation, planes.blocks(), shape, device::device())?;
     let mut all = Vec::new();
@@ -149,70 +145,4 @@ pub(crate) fn pretrained(file: &[u8], net: &Net, network: &Network) -> Result<Va
     let sums = kernels.flat_map(|own| (0..area).map(move |at| own.iter().skip(at).step_by(area).sum()));
     values.insert(first.name.clone(), (first.shape.clone(), sums.collect()));
     Ok(values)
-}
-
-/// L-BFGS with a backtracking line search (Nocedal and Wright, "Numerical Optimization", algorithms 7.4 and 3.1).
-fn minimum(
-    start: Tensor,
-    loss: impl Fn(&Tensor) -> Result<Tensor, EngineError>,
-) -> Result<Tensor, EngineError> {
-    let dot =
-        |a: &Tensor, b: &Tensor| Ok::<_, EngineError>(a.f_mul(b)?.f_sum(Kind::Double)?.f_double_value(&[])?);
-    let at = |point: &Tensor| {
-        let leaf = point.f_detach()?.f_requires_grad_(true)?;
-        let value = loss(&leaf)?;
-        value.f_backward()?;
-        Ok::<_, EngineError>((value.f_double_value(&[])?, leaf.f_grad()?))
-    };
-    let mut point = start;
-    let (mut value, mut gradient) = at(&point)?;
-    // Each step with the change of the gradient, and the product of the two.
-    let mut history: Vec<(Tensor, Tensor, f64)> = Vec::new();
-    for _ in 0..STEPS {
-        let mut direction = gradient.f_neg()?;
-        let mut shares = Vec::new();
-        for (step, change, product) in history.iter().rev() {
-            shares.push(dot(step, &direction)? / product);
-            direction = direction.f_sub(&change.f_mul_scalar(shares[shares.len() - 1])?)?;
-        }
-        direction = direction.f_mul_scalar(match history.last() {
-            Some((_, change, product)) => product / dot(change, change)?,
-            None => 1.0 / dot(&gradient, &gradient)?.sqrt().max(1.0),
-        })?;
-        for ((step, change, product), share) in history.iter().zip(shares.into_iter().rev()) {
-            direction = direction.f_add(&step.f_mul_scalar(share - dot(change, &direction)? / product)?)?;
-        }
-        let mut found = None;
-        for _ in 0..HALVINGS {
-            let (own, slope) = at(&point.f_add(&direction)?)?;
-            if own < value + GAIN_MIN * dot(&gradient, &direction)?.min(0.0) {
-                found = Some((own, slope));
-                break;
-            }
-            direction = direction.f_div_scalar(2.0)?;
-        }
-        let Some((own, slope)) = found else { break };
-        let change = slope.f_sub(&gradient)?;
-        let product = dot(&direction, &change)?;
-        point = point.f_add(&direction)?;
-        value = own;
-        gradient = slope;
-        history.extend((product > 0.0).then_some((direction, change, product)));
-        history.drain(..history.len().saturating_sub(MEMORY));
-    }
-    Ok(point)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_minimum_of_a_narrow_valley_is_found() {
-        let target = Tensor::from_slice(&[3.0_f32, -2.0, 0.5]);
-        let steepness = Tensor::from_slice(&[1.0_f32, 100.0, 10_000.0]);
-        let loss = |point: &Tensor| Ok(((point - &target).square() * &steepness).sum(Kind::Float));
-        let found = minimum(target.zeros_like(), loss).unwrap();
-        assert!(found.allclose(&target, 0.0, 1e-3, false), "{found}");
-    }
 }

@@ -11,7 +11,7 @@ mod sandwich;
 mod supernet;
 
 use crate::data::Feeds;
-use crate::head::{Head, pretrained};
+use crate::head::{Examples, Head, Linear, pretrained};
 use crate::{Definition, EngineError, device, weights};
 pub use course::Course;
 use imgcalc_shared::attempt::Progress;
@@ -175,13 +175,15 @@ pub fn train<'a>(
     run.finish(net, feeds)
 }
 
-/// Fits only the head of a pretrained net, to the outputs of [`crate::features`] for the first training images. That counts as one epoch.
+/// Gives a pretrained net the head that `learn` fits to the outputs of [`crate::features`] for the first training images. That counts
+/// as one epoch.
 pub fn fit_head(
     definition: &Definition,
     hyper: &Hyper,
     feeds: &mut Feeds,
     weights: Option<&[u8]>,
     features: &[impl AsRef<[u8]>],
+    learn: impl FnOnce(Examples) -> Linear,
 ) -> Result<Trained, EngineError> {
     let _frees = device::FreesMemory;
     let mut run = Run::new(definition, hyper.into(), feeds)?;
@@ -192,7 +194,7 @@ pub fn fit_head(
     let (head, targets) = Head::of(&run.network)
         .zip(feeds.train.targets.as_ref())
         .ok_or_else(|| EngineError::BadData("only the linear head of a student can be fitted".into()))?;
-    head.fit(&mut run.network, features, targets)?;
+    head.fit(&mut run.network, features, targets, learn)?;
     let (accuracy, _) = run.accuracies(&mut feeds.validation, feeds.window_bytes, 1)?;
     run.curve.push(EpochPoint {
         epoch: 1,

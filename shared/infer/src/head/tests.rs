@@ -53,9 +53,27 @@ fn a_head_gives_the_probabilities_of_a_linear_model_for_unseen_images() {
 }
 
 #[test]
+fn a_common_scale_penalises_small_features_more_and_a_recipe_can_learn_every_class() {
+    let fit = |has_common_scale: bool| {
+        let recipe = Recipe {
+            temperature: 2.0,
+            learned_from: 0.0,
+            has_common_scale,
+            ..Recipe::USUAL
+        };
+        let (features, targets) = examples(200, Link::Softmax, 1);
+        Head::fit_with(recipe, features, &targets, OUTPUTS, Link::Softmax, None)
+    };
+    let [apart, common] = [false, true].map(fit);
+    assert_eq!(common.classes, [0, 1, 2, 3, 4]);
+    // The third feature is the smallest that varies, and it speaks against the second class.
+    assert!(apart.rows[1][2] < 2.0 * common.rows[1][2] && common.rows[1][2] < 0.0);
+}
+
+#[test]
 fn an_earlier_head_is_taken_over_unchanged_under_other_statistics() {
     let (features, _) = examples(50, Link::Softmax, 2);
-    let standard = Standard::of(features.view());
+    let standard = Standard::of(features.view(), Recipe::USUAL);
     let row = ndarray::array![0.5, -0.1, 2.0, 0.0, 1.0, 0.3, -4.0];
     let restored = standard.restore(standard.standardise(row.view()).view());
     assert!(restored.iter().zip(&row).all(|(a, b)| (a - b).abs() < 1e-4));

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use tch::{Kind, Reduction, Tensor};
 
+use crate::detector::numbers;
 use crate::{EngineError, device};
 
 /// Those for the images of one split.
@@ -66,10 +67,14 @@ impl Targets {
         })
     }
 
-    /// The same as a sum over images and labels.
-    pub(crate) fn summed_loss(&self, logits: &Tensor, indices: &Tensor) -> Result<Tensor, EngineError> {
-        let terms = self.threshold.map_or(indices.numel(), |_| logits.numel());
-        Ok(self.loss(logits, indices)?.f_mul_scalar(terms as f64)?)
+    /// The probabilities of so many of the first images.
+    pub(crate) fn first(&self, images: i64) -> Result<Vec<f32>, EngineError> {
+        numbers(&self.probabilities.f_narrow(0, 0, images)?)
+    }
+
+    /// What the loss adds to the logit of each class.
+    pub(crate) fn offsets(&self) -> Result<Vec<f32>, EngineError> {
+        numbers(&self.offsets)
     }
 
     /// How many of these images get the model's answer.

@@ -2,6 +2,7 @@
 
 pub(super) mod checkpoints;
 mod companions;
+mod head;
 mod images;
 mod keys;
 pub(super) mod lessons;
@@ -60,7 +61,7 @@ pub(super) fn run(
         .map(|file| context.base.get_verified(file));
     let features: Vec<Bytes> = features.collect::<Result<_, _>>()?;
     let trained = with_fitting_batch(hyper, &mut context.images, &mut watch, |hyper, watch| {
-        if !features.is_empty() {
+        if let Some(lessons) = task.lessons.as_ref().filter(|_| !features.is_empty()) {
             let weights = match first()? {
                 First::Scratch => None,
                 First::Weights(bytes) | First::File(bytes) | First::State(bytes) => Some(bytes),
@@ -71,6 +72,7 @@ pub(super) fn run(
                 &mut feeds,
                 weights.as_deref(),
                 &features,
+                |examples| head::fit(examples, lessons),
             )?);
         }
         let devices = companions::useful(context.devices, feeds.train.len().min(hyper.batch_size as usize));
