@@ -7,6 +7,7 @@ mod full_disk;
 mod gpu;
 mod gpu_support;
 mod kubernetes;
+mod mock_gpus;
 mod slurm;
 mod wasm;
 mod web;
