@@ -47,8 +47,8 @@ def test_the_default_student_is_timm_s_net_with_a_fitted_head_and_needs_no_pytho
     spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = []\nepochs = 2\nint8 = false"))
     monkeypatch.setenv("IMGCALC_PYTHON", "/nowhere")
     found = ask(f"build {spec}")["faster"]
-    (student,) = found["students"]
-    assert (student["name"], found["left_out"]) == ("MobileNetV4, 32×32", []) and student["agreement"] > 0.6
+    (fitted,) = (student for student in found["students"] if student["epochs"] == 0)
+    assert (fitted["name"], found["left_out"]) == ("MobileNetV4, 32×32", []) and fitted["agreement"] > 0.6
 
     def is_timm_s(weights, package):
         values = {name: value for name, value in safetensors.torch.load_file(weights).items() if not name.startswith("input.")}
