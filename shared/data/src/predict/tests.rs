@@ -5,6 +5,7 @@ mod faults;
 mod names;
 mod pool;
 mod reuse;
+mod vectors;
 
 use super::*;
 use crate::convert::tests::tar_of;
