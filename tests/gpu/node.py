@@ -63,7 +63,8 @@ class Node:
         own = {
             # The stand-in is for the trainer.
             "LD_LIBRARY_PATH": f"{libraries}:{DEPS / 'gpu-stand-in'}",
-            "ORT_DYLIB_PATH": libraries / "libonnxruntime.so",
+            # The real runtime looks for its CUDA provider beside this path, so it must be no link.
+            "ORT_DYLIB_PATH": (libraries / "libonnxruntime.so").resolve(),
             "ORT_DISABLE_TELEMETRY": 1,
             "STANDIN_GPUS": gpus,
             "STANDIN_LOG": self.folder / "logs",

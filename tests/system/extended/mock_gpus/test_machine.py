@@ -2,7 +2,6 @@
 
 import json
 import re
-from collections import Counter
 from pathlib import Path
 
 import tomllib
@@ -31,7 +30,12 @@ def test_find_leaves_a_bad_gpu_out_and_times_nothing_on_the_cpu(machine, inputs)
     sessions = node.on_gpus("open")
     assert {session["device"] for session in sessions} <= {"0", "2"} and node.events("run", device="cpu") == examined
     assert total(node.on_gpus("run"), "images") >= 200
-    print(Counter((session["process"], session["net"]) for session in sessions))
+    # A worker may open a net again for another task, but never holds it twice.
+    for log in (node.folder / "logs").iterdir():
+        held = set()
+        for event, net in re.findall(r"(?m)^(open|close) .*device=\d role=model net=(\d+)", log.read_text()):
+            assert (net in held) == (event == "close")
+            held ^= {net}
 
 
 def test_the_doctor_tries_a_model_on_each_gpu(machine):
