@@ -213,7 +213,7 @@ fn mirror(folder: &'static str, files: Vec<(&'static str, Vec<u8>)>) -> String {
                 folder.contains("resolve")
             );
             let head = format!(
-                "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+                "HTTP/1.1 200 OK\r\nx-repo-commit: c0ffee\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
                 bytes.len()
             );
             stream.write_all(&[head.as_bytes(), &bytes].concat()).unwrap();

@@ -8,7 +8,7 @@ mod tests;
 use anyhow::{Context, bail, ensure};
 use backon::{ExponentialBuilder, Retryable};
 use cache::{Entry, Version};
-use http::StatusCode;
+use http::{Method, StatusCode};
 use imgcalc_program::note;
 use imgcalc_shared::dataset::is_name;
 use std::path::PathBuf;
@@ -190,7 +190,11 @@ fn get(url: &str, token: Option<&str>, bytes_max: u64, retries: usize) -> anyhow
 }
 
 /// Follows redirects itself, because the Hub states a large file's version only in the one that leads to its storage.
-async fn request(url: &str, token: Option<&str>) -> anyhow::Result<(reqwest::Response, Option<Version>)> {
+async fn request(
+    method: Method,
+    url: &str,
+    token: Option<&str>,
+) -> anyhow::Result<(reqwest::Response, Option<Version>)> {
     let client = reqwest::Client::builder()
         .connect_timeout(Duration::from_secs(CONNECT_SECONDS_MAX))
         .read_timeout(Duration::from_secs(SILENT_SECONDS_MAX))
@@ -200,7 +204,7 @@ async fn request(url: &str, token: Option<&str>) -> anyhow::Result<(reqwest::Res
     let origin = url.origin();
     let mut version = None;
     for _ in 0..=REDIRECTS_MAX {
-        let mut request = client.get(url.clone());
+        let mut request = client.request(method.clone(), url.clone());
         if let Some(token) = token.filter(|token| !token.is_empty() && url.origin() == origin) {
             request = request.bearer_auth(token);
         }
@@ -215,7 +219,13 @@ async fn request(url: &str, token: Option<&str>) -> anyhow::Result<(reqwest::Res
 }
 
 async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Download> {
-    let (mut response, version) = request(url, token).await?;
+    let (mut response, mut version) = request(Method::GET, url, token).await?;
+    let is_answer = response.status().is_success() || response.status() == StatusCode::NOT_FOUND;
+    // The Hub's own library asks with HEAD, so some mirrors state the version only there.
+    if is_answer && version.is_none() && token.is_some() {
+        let stated = request(Method::HEAD, url, token).await;
+        version = stated.ok().and_then(|(_, version)| version);
+    }
     match response.status() {
         StatusCode::NOT_FOUND => return Ok(Download { bytes: None, version }),
         status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) if token.is_some() => {

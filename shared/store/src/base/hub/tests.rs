@@ -77,9 +77,28 @@ fn a_download_is_stored_as_the_hubs_library_does_and_is_not_repeated() {
 }
 
 #[test]
+fn a_mirror_may_state_the_version_only_for_a_head_request() {
+    let (endpoint, requests) = server(&[
+        ("200 OK", "weights"),
+        ("200 OK\nx-repo-commit: c0ffee\netag: W/\"5a5\"", ""),
+    ]);
+    let cache = tempfile::tempdir().unwrap();
+    assert_eq!(
+        text(&hub(endpoint, cache.path()), "a/b", "model.bin").unwrap(),
+        "weights"
+    );
+    assert!(requests.join().unwrap()[1].starts_with("HEAD /a/b/resolve/main/model.bin "));
+    assert_eq!(
+        std::fs::read(cache.path().join("models--a--b/blobs/5a5")).unwrap(),
+        b"weights"
+    );
+}
+
+#[test]
 fn a_download_succeeds_even_if_it_cannot_be_stored() {
     let (endpoint, _) = server(&[
         ("200 OK\nx-repo-commit: ../../../out\netag: 1", "first"),
+        ("200 OK\nx-repo-commit: ../../../out\netag: 1", ""),
         ("200 OK\nx-repo-commit: c0ffee\netag: 1", "second"),
     ]);
     let folder = tempfile::tempdir().unwrap();
