@@ -199,7 +199,7 @@ fn further_small_nets_are_timed_and_trained_only_if_the_first_is_not_far_behind_
     };
     assert_eq!(search(&build, 5), ([1, 2], "MobileNetV4, 32×32".into()));
     let with_all = ([2, 3], "small net of width 4, 4×4".into());
-    assert_eq!(search(&build, 55), with_all);
+    assert_eq!(search(&build, 66), with_all);
     assert_eq!(search(&released(build), 5), with_all);
 }
 

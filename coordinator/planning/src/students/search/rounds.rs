@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! pretrained nets ─▶ features ─▶ fitted heads ─┬▶ the 4 most hopeful learn on ─▶ the 2 most hopeful learn on
-//! small nets ─▶ a sixteenth of their budget ───┘
+//! small nets ─▶ a sixteenth of their budget ───┘  one goes first, and the others only if it keeps up with the heads
 //! students of an earlier search ─▶ tried ─▶ only if they have become slower, they learn on in the same way
 //! ```
 //!
@@ -39,8 +39,6 @@ const LEARNING_POWER: f64 = 0.35;
 const ADDED_EPOCHS: f64 = 3.0;
 /// A cascade is outdone if it cannot hope for this share of the best one's speed.
 const HOPE_MIN: f64 = 0.8;
-/// Heads outdo all small nets if the one that is tried first cannot hope for this share of their speed.
-const OUTDONE_BELOW: f64 = 0.5;
 /// Training ends after a leg that has raised the speed by less.
 const RAISE_MIN: f64 = 1.05;
 /// Earlier students need not learn if they keep this share of their speed-up. Chance alone takes up to a fifth.
@@ -204,17 +202,16 @@ impl<'a> Search<'_, '_, '_, 'a> {
         Ok([heads, small].concat())
     }
 
-    /// Whether the small net among these students, however long it learned, would be far slower than the heads, and of no use in
-    /// front of them.
+    /// Whether the small net among these students, however long it learned, would be slower than the heads are now, and of no use
+    /// in front of them.
     fn heads_outdo_small_nets(&self, students: &[Judged]) -> bool {
         let Some(small) = students.iter().position(|own| own.trial.student.is_small()) else {
             return false;
         };
-        let ranked = self.hoped(students);
-        let alone = ranked.iter().find(|cascade| cascade.students == [small]);
-        alone.is_some_and(|alone| {
-            !ranked[0].students.contains(&small) && alone.speedup() < OUTDONE_BELOW * ranked[0].speedup()
-        })
+        let mut heads = students.to_vec();
+        let alone = self.hoped(&[heads.remove(small)]);
+        let is_too_slow = |alone: &Estimate| alone.speedup() < HOPE_MIN * self.speedup(&heads);
+        alone.first().is_some_and(is_too_slow) && !self.hoped(students)[0].students.contains(&small)
     }
 
     /// Gives the students at these places a leg, and keeps what has become better. Returns whether that has clearly raised the speed.
