@@ -14,7 +14,6 @@ import onnxruntime
 import pytest
 import safetensors.torch
 import sentencepiece
-import timm
 import tiny
 import torch
 import transformers
@@ -42,7 +41,7 @@ def search(options, fields):
 def test_the_default_student_is_timm_s_net_with_a_fitted_head_and_needs_no_python(monkeypatch):
     tiny.photos("photos", 300)
     export(Wasteful(48))
-    tiny.cache_mobilenet("photos", monkeypatch)
+    net, pictures = tiny.cache_mobilenet("photos", monkeypatch)
     spec = Path(run(f"find photos --faster --no-labels --lose 30% --protect none {MODEL} --spec-only").stdout.strip())
     spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = []\nepochs = 2\nint8 = false"))
     monkeypatch.setenv("IMGCALC_PYTHON", "/nowhere")

@@ -270,7 +270,7 @@ def _on_one_core():
 @pytest.mark.usefixtures("_on_one_core")
 def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound(monkeypatch):
     tiny.photos("photos", 2400)
-    net = tiny.cache_mobilenet("photos", monkeypatch)
+    net, _ = tiny.cache_mobilenet("photos", monkeypatch)
     save(Wasteful())
     # The model must be clearly slower than the frozen net, so it gets 25 ms for an image on any machine.
     options = onnxruntime.SessionOptions()

@@ -45,7 +45,7 @@ def classifier(folder, photos):
 
 
 def cache_mobilenet(photos, monkeypatch):
-    """Puts weights that see colours into the Hub's cache, in place of the pretrained ones."""
+    """Puts weights that see colours into the Hub's cache, in place of the pretrained ones. Returns their net, and some inputs."""
     net = timm.create_model("mobilenetv4_conv_small", bn_momentum=1.0)
     pictures = np.stack([Image.open(file).resize((32, 32)) for file in sorted(Path(photos).glob("*/*"), key=lambda file: int(file.stem))[:100]])
     pictures = torch.tensor(pictures).permute(0, 3, 1, 2) / 58 - 2
@@ -59,7 +59,7 @@ def cache_mobilenet(photos, monkeypatch):
     cached.mkdir(parents=True)
     safetensors.torch.save_file(net.state_dict(), cached / "model.safetensors")
     monkeypatch.setenv("HF_HUB_CACHE", str(Path("hub").absolute()))
-    return net.eval()
+    return net.eval(), pictures
 
 
 def embedder(folder):
