@@ -319,10 +319,10 @@ def test_faster_proves_scaled_decoding_for_a_model_without_students():
     Path("photos").mkdir()
     large = [Path(f"{nth}.jpg") for nth in range(6)]
     for file, source in zip(large, sorted(Path("small").glob("*/*")), strict=True):
-        Image.open(source).resize((2400, 1800), Image.BICUBIC).save(file)
-    # Nothing is tried unless the model would take 20 s.
+        Image.open(source).resize((1600, 1200), Image.BICUBIC).save(file)
+    # No variant is tried unless the model would take 20 s, and the trial is at most a twentieth of the images.
     seconds = min(timeit.repeat(lambda: Image.open(large[0]).load(), timer=time.thread_time, number=1))
-    count = max(1400, round(24 / seconds))
+    count = max(5200, round(36 / seconds))
     for nth in range(count):
         Path(f"photos/{nth:05}.jpg").hardlink_to(large[nth % 6])
     save(torch.nn.Sequential(torch.nn.AvgPool2d(8), torch.nn.Flatten()))
