@@ -81,6 +81,9 @@ impl Sandbox {
             // Used by commands without --data-dir.
             .env("IMGCALC_DATA_DIR", self.path("default"))
             .env("IMGCALC_CHECKPOINT_SECONDS", "0")
+            // Pretrained weights from the Hub, or from the caller's cache of it, would change which student learns.
+            .env("HF_HUB_OFFLINE", "1")
+            .env("HF_HUB_CACHE", self.path("no-hub"))
             // Exact times are not needed.
             .env("IMGCALC_MEASURE_SECONDS", "0");
         if !self.has_avif {
