@@ -68,7 +68,7 @@ pub(crate) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
 }
 
 impl<'a> Finalists<'a> {
-    /// `loss_max` is that of [`variants`].
+    /// `loss_max` is that of [`mod@variants`].
     fn of(
         runner: &mut Runner<'_, '_, 'a>,
         faster: &Faster,
