@@ -28,7 +28,7 @@ mod seal;
 mod students;
 
 pub use detector::DetectorHeads;
-pub use frozen::{FEATURES, feature_net};
+pub use frozen::feature_net;
 pub use hex::Hex;
 pub use net::one_convolution;
 pub use pixels::{GraphInput, Normalisation, PADS, PIXELS, graph_inputs};

@@ -4,11 +4,10 @@ use super::Values;
 use super::net::Writer;
 use super::onnx::{Attribute, FLOAT, Model, ValueInfo};
 use crate::net::{self, Layer};
+use crate::task::round::FrozenNet;
 use crate::training::Net;
 use prost::Message;
 
-/// The name of the graph's output.
-pub const FEATURES: &str = "features";
 /// The first blocks after the stages whose channel means are features. The last stage ends at the net's own pooling.
 const NEXT_STAGES: [&str; 3] = ["blocks.1.0.", "blocks.2.0.", "blocks.3.0."];
 
@@ -32,10 +31,10 @@ pub fn feature_net(values: Values<'_>, side: u32) -> Result<Vec<u8>, String> {
     let means = Vec::from_iter(means.iter().map(String::as_str));
     writer
         .graph
-        .add_as(FEATURES, "Concat", &means, &[Attribute::int("axis", 1)]);
+        .add_as(FrozenNet::OUTPUT, "Concat", &means, &[Attribute::int("axis", 1)]);
     let input = ValueInfo::of_images("pictures", FLOAT, &[3, side.into(), side.into()]);
     let graph = writer
         .graph
-        .finish(vec![input], vec![ValueInfo::of_floats(FEATURES)]);
+        .finish(vec![input], vec![ValueInfo::of_floats(FrozenNet::OUTPUT)]);
     Ok(Model::new(graph, []).encode_to_vec())
 }

@@ -6,7 +6,6 @@ use crate::digest::Digest;
 use crate::fit::{Filter, Resize};
 use crate::format::Size;
 use crate::model::{Kind, Model, Rules};
-use crate::package::FEATURES;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -79,6 +78,8 @@ impl StudentKind {
 }
 
 impl FrozenNet {
+    /// The name of its graph's output.
+    pub(crate) const OUTPUT: &str = "features";
     /// The side of its pictures, in pixels.
     pub const SIDE: u32 = 160;
     /// The largest number of images that one run computes features for before its proof.
@@ -91,7 +92,7 @@ impl FrozenNet {
         Model {
             digest: self.0,
             kind: Kind::Embedder,
-            outputs: vec![FEATURES.into()],
+            outputs: vec![FrozenNet::OUTPUT.into()],
             size: Size::square(FrozenNet::SIDE),
             channels: 3,
             resize: Resize::stretch(Filter::Bilinear),
