@@ -67,7 +67,8 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     }
     sandbox.assert_nothing_runs("a finished build");
 
-    explores(&sandbox, number(&baselines[0], "accuracy"));
+    let discount = number(&answer["control"], "gain").abs();
+    explores(&sandbox, number(&baselines[0], "accuracy"), discount);
     reports(&sandbox);
     shows_status_and_logs(&sandbox);
 
@@ -77,8 +78,13 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     assert_eq!(again.json(), answer);
 }
 
-/// `jpeg` is the accuracy of the baseline.
-fn explores(sandbox: &Sandbox, jpeg: f64) {
+/// `jpeg` is the accuracy of the baseline. The ranking takes up to `discount` off what a format has gained from inherited weights.
+fn explores(sandbox: &Sandbox, jpeg: f64, discount: f64) {
+    let size = |candidate: &Value| candidate["format"].as_str()?.split('-').nth(2).map(String::from);
+    let ranks_above = |one: &Value, other: &Value| {
+        let margin = if size(one) == size(other) { 0.0 } else { discount };
+        number(one, "accuracy") > number(other, "accuracy") + margin + 1e-9
+    };
     let explore = |more: &[&str]| sandbox.ask("data", &[&["explore", "tiny", "--json"], more].concat());
     let all = list(&explore(&["--all"]).json());
     assert_eq!(all.len(), FORMATS);
@@ -106,7 +112,7 @@ fn explores(sandbox: &Sandbox, jpeg: f64) {
     let beaten = |one: &Value| {
         all.iter().any(|other| {
             let better = |field| number(other, field) < number(one, field);
-            better("time_us") && better("bytes") && number(other, "accuracy") > number(one, "accuracy")
+            better("time_us") && better("bytes") && ranks_above(other, one)
         })
     };
     assert!(!front.iter().any(beaten), "{front:?}");
@@ -125,10 +131,7 @@ fn explores(sandbox: &Sandbox, jpeg: f64) {
             .all(|candidate| number(candidate, "time_us") <= budget)
     );
     for pair in within.windows(2) {
-        assert!(
-            number(&pair[0], "accuracy") >= number(&pair[1], "accuracy"),
-            "{within:?}"
-        );
+        assert!(!ranks_above(&pair[1], &pair[0]), "{within:?}");
     }
     // Which formats are fast depends on the machine, so the size budget is the size of the smallest fast format.
     let sizes = within.iter().map(|candidate| number(candidate, "bytes"));

@@ -280,6 +280,19 @@ impl Round {
 }
 
 impl Gate {
+    /// One that lets every guess stand.
+    pub fn open(student: ObjectRef, kind: StudentKind, format: Format) -> Gate {
+        Gate {
+            student,
+            kind,
+            format,
+            threshold: 0.0,
+            deferred: Vec::new(),
+            calibration: Calibration::default(),
+            sampling: None,
+        }
+    }
+
     /// Whether such a guess stands.
     pub fn passes(&self, guess: &Guess) -> bool {
         is_sure(guess.confidence, self.threshold) && !self.deferred.contains(&guess.classes)

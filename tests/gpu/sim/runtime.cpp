@@ -26,6 +26,8 @@ constexpr int CPU = -1;
 constexpr size_t PLANS = 8;
 // The single convolution with which the programs try a GPU is smaller than this, and its graph is named "trial".
 constexpr size_t TRIAL_BYTES = 400;
+// The programs check with a session's first three batches of a shape that it answers each image on its own. The fourth holds real images.
+constexpr int COMPUTED_BATCHES = 4;
 
 // ---- Settings ----
 
@@ -144,6 +146,7 @@ struct State {
     std::map<int, Gpu> gpus;
     // Entries are never changed or removed.
     std::map<std::string, std::vector<Output>> outputs;
+    std::map<std::string, int> computed;
 };
 
 // Never destroyed: threads may outlive the static destructors.
@@ -287,7 +290,7 @@ bool has_broken(int gpu) {
     return lists(settings.broken, gpu) && state.gpus[gpu].batches >= settings.broken_after;
 }
 
-// Computes only the first batch with this key, and gives its outputs to all later ones.
+// Computes only the first batches with this key, and gives the outputs of the last of them to all later ones.
 template <class Compute> Handle repeat(const std::string &key, Handle *outputs, size_t count, Compute compute) {
     std::unique_lock guard(state.lock);
     const auto kept = state.outputs.find(key);
@@ -299,7 +302,7 @@ template <class Compute> Handle repeat(const std::string &key, Handle *outputs, 
     }
     if (Handle error = compute()) return error;
     guard.lock();
-    state.outputs.try_emplace(key, outputs, outputs + count);
+    if (++state.computed[key] >= COMPUTED_BATCHES) state.outputs.try_emplace(key, outputs, outputs + count);
     return nullptr;
 }
 
@@ -342,7 +345,7 @@ Handle run(Handle handle, Handle options, Names input_names, const Handle *input
     log("run", plan(*session, shapes));
     // The real computation is part of the delay, unless it takes longer.
     const auto finished = enqueue(*session, images);
-    std::string key = std::to_string(session->net) + " " + shapes;
+    std::string key = session->label + " " + shapes;
     for (size_t output = 0; output < output_count; ++output) key.append(" ").append(output_names[output]);
     Handle error = settings.is_instant ? repeat(key, outputs, output_count, compute) : compute();
     std::this_thread::sleep_until(finished);

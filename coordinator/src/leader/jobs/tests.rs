@@ -121,6 +121,7 @@ impl Group {
             panic!("{} belongs to no prediction", lease.task);
         };
         let images = u64::from(self.units) * UNIT_IMAGES;
+        let is_training = self.activity == Activity::Learn;
         let found = match task.step {
             PredictionStep::Open => PredictionOutcome::Divided { ranges: 0 },
             PredictionStep::Collect { .. } => PredictionOutcome::Collected {
@@ -138,8 +139,8 @@ impl Group {
                 })
             }
             PredictionStep::Draw { .. } => PredictionOutcome::Drawn {
-                courses: 0,
-                units: self.units,
+                courses: if is_training { self.units } else { 0 },
+                units: if is_training { 0 } else { self.units },
                 images,
                 shards: 0,
                 activity: self.activity,

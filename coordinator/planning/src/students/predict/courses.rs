@@ -47,13 +47,8 @@ impl Taught<'_> {
         confidences.sort_by(f32::total_cmp);
         let at = (share * confidences.len() as f64).ceil() as usize;
         Gate {
-            student: self.learned.student.clone(),
-            kind: StudentKind::Net,
-            format: self.format,
             threshold: confidences.get(at).copied().unwrap_or(1.0),
-            deferred: Vec::new(),
-            calibration: Default::default(),
-            sampling: None,
+            ..Gate::open(self.learned.student.clone(), StudentKind::Net, self.format)
         }
     }
 }

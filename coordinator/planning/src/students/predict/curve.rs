@@ -1,8 +1,9 @@
 //! Estimates how many answers a head changes at each threshold. That decides only how long it learns and how large its proof is.
 
-/// Before any guess has been checked, a head's own odds are believed. This is the weight of that belief, in images.
-const PRIOR_WEIGHT: f64 = 4.0;
-const NEWTON_STEPS: usize = 12;
+/// Before any guess has been checked, a head's own odds are believed. These are the weights of that belief for the offset and the slope.
+/// Any head is right about half of the time between two equal classes, but its odds may be several times too modest.
+const PRIOR_WEIGHTS: [f64; 2] = [4.0, 0.25];
+const NEWTON_STEPS: usize = 24;
 /// The least slope, so that a surer guess is never expected to be worse.
 const SLOPE_MIN: f64 = 0.05;
 
@@ -33,8 +34,11 @@ impl Curve {
             slope: 1.0,
         };
         for _ in 0..NEWTON_STEPS {
-            let mut gradient = [curve.offset, curve.slope - 1.0].map(|miss| PRIOR_WEIGHT * miss);
-            let mut bend = [PRIOR_WEIGHT, 0.0, PRIOR_WEIGHT];
+            let mut gradient = [
+                PRIOR_WEIGHTS[0] * curve.offset,
+                PRIOR_WEIGHTS[1] * (curve.slope - 1.0),
+            ];
+            let mut bend = [PRIOR_WEIGHTS[0], 0.0, PRIOR_WEIGHTS[1]];
             for guess in guesses {
                 let odds = log_odds(guess.confidence);
                 let chance = curve.chance(guess.confidence);

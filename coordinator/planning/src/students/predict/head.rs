@@ -124,15 +124,7 @@ impl<'a> Job<'a> {
         let unseen = (1.0 - head.pool as f64 / open).max(0.0);
         let model_share = share(images);
         Some(Candidate {
-            gate: Gate {
-                student: head.head.clone(),
-                kind: StudentKind::Head(self.frozen?),
-                format: self.format,
-                threshold: 0.0,
-                deferred: Vec::new(),
-                calibration: Default::default(),
-                sampling: None,
-            },
+            gate: Gate::open(head.head.clone(), StudentKind::Head(self.frozen?), self.format),
             model_share,
             seconds: unseen * self.frozen_seconds()? + model_share * self.model_seconds(),
             proof_images: images as u64,

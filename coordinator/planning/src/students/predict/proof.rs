@@ -354,14 +354,11 @@ impl Proof {
     /// The stage of a further sample.
     pub(super) fn further(&self, is_for_repair: bool) -> Stage {
         Stage::Prove(Gate {
-            threshold: 0.0,
-            deferred: Vec::new(),
-            calibration: Calibration::default(),
             sampling: self.gate.sampling.map(|sampling| Sampling {
                 is_for_repair,
                 ..sampling
             }),
-            ..self.gate.clone()
+            ..Gate::open(self.gate.student.clone(), self.gate.kind, self.gate.format)
         })
     }
 }

@@ -4,8 +4,8 @@ use imgcalc_shared::predict::{Gate, ModelVariant, Stage, StudentKind, VariantTri
 
 use super::{Candidate, Job, Progress, WORTHWHILE};
 
-/// The number of images on which they are timed. Each variant takes at most the model's time for them.
-const TRIAL_IMAGES: u64 = 256;
+/// The least and most images on which they are timed. Each variant takes at most the model's time for them.
+const TRIAL_IMAGES: [u64; 2] = [64, 256];
 /// The trial may take this share of the model's time for all images.
 const TRIAL_BUDGET: f64 = 0.05;
 /// Scaled decoding is tried if decoding is at least this share of the model's time.
@@ -28,15 +28,12 @@ impl Job<'_> {
             return best.map_or(Progress::Out(String::new()), Progress::Ready);
         }
         let variants = self.promising_variants();
-        let images = TRIAL_IMAGES * variants.len() as u64;
+        let affordable = (TRIAL_BUDGET * self.images() as f64) as u64 / variants.len().max(1) as u64;
         // Later rounds must not begin it, when the measured shares have moved a little.
-        if variants.is_empty()
-            || images as f64 > TRIAL_BUDGET * self.images() as f64
-            || self.current().count() > 1
-        {
+        if variants.is_empty() || affordable < TRIAL_IMAGES[0] || self.current().count() > 1 {
             return Progress::Out(String::new());
         }
-        Progress::Needs(self.sample(Stage::Compare(variants), TRIAL_IMAGES))
+        Progress::Needs(self.sample(Stage::Compare(variants), affordable.min(TRIAL_IMAGES[1])))
     }
 
     fn promising_variants(&self) -> Vec<ModelVariant> {
@@ -62,15 +59,11 @@ impl Job<'_> {
         let model_share = UNSURE_FOR_CHANGE * excess;
         let share_of_time = trial.spent.seconds / trial.model_seconds + model_share;
         (share_of_time <= WORTHWHILE).then(|| Candidate {
-            gate: Gate {
-                student: trial.file.clone(),
-                kind: StudentKind::Variant(trial.variant),
-                format: self.format,
-                threshold: 0.0,
-                deferred: Vec::new(),
-                calibration: Default::default(),
-                sampling: None,
-            },
+            gate: Gate::open(
+                trial.file.clone(),
+                StudentKind::Variant(trial.variant),
+                self.format,
+            ),
             model_share,
             seconds: share_of_time * self.model_seconds(),
             proof_images: self.proof_images(),
