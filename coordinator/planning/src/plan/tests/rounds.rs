@@ -178,6 +178,33 @@ fn a_good_head_learns_on_while_that_pays_and_small_nets_that_it_outdoes_stop() {
 }
 
 #[test]
+fn of_several_hopeful_heads_only_the_cheapest_learns_on() {
+    let build = build("weights = ['w']\npretrained_sides = [16, 24, 32]", |_| {}, None);
+    let sure = |net: &Net, leg: u64| match net {
+        Net::Plain { .. } => 5,
+        _ => [70, 80, 90][leg as usize],
+    };
+    // Smaller pictures take less time.
+    let price = |_: &Task, found: &mut Outcome| {
+        if let Outcome::StepCosts { rows, .. } = found
+            && let [heads @ .., _] = &mut rows[..]
+        {
+            for (nth, head) in heads.iter_mut().enumerate() {
+                head.net = BatchTimes::each(1.0 + nth as f64);
+            }
+        }
+    };
+    let tuned = |build: &Build| {
+        let (plan, _) = search_with(build, sure, price);
+        let later = trainings(&plan).into_iter().filter(|task| task.hyper.seed > 0);
+        let first = trainings(&plan)[0].input;
+        Vec::from_iter(later.map(|task| (task.input == first, task.hyper.seed)))
+    };
+    assert_eq!(tuned(&build), [(true, 1), (true, 2)]);
+    assert!(tuned(&released(build)).len() > 2);
+}
+
+#[test]
 fn further_small_nets_are_timed_and_trained_only_if_the_first_is_not_far_behind_the_heads() {
     let build = build("weights = ['w']\npretrained_sides = [32]", |_| {}, None);
     let search = |build: &Build, small: u32| {

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! pretrained nets ─▶ features ─▶ fitted heads ─┬▶ the 4 most hopeful learn on ─▶ the 2 most hopeful learn on
-//! small nets ─▶ a sixteenth of their budget ───┘  one goes first, and the others only if it keeps up with the heads
+//! small nets ─▶ a sixteenth of their budget ───┘  (at most one pretrained net in each leg)
+//!   one goes first, and the others only if it keeps up with the heads
 //! students of an earlier search ─▶ tried ─▶ only if they have become slower, they learn on in the same way
 //! ```
 //!
@@ -33,7 +34,7 @@ const JUDGED: u32 = 1024;
 const SCORED: u32 = 128;
 const FITTED: u32 = 2048;
 /// A pretrained net takes about so many times as long to learn from an image as to answer it.
-const TRAINING_FACTOR: f64 = 4.0;
+const TRAINING_FACTOR: f64 = 5.0;
 /// Wrong answers fall about with this power of the epochs, if a few are added to them.
 const LEARNING_POWER: f64 = 0.35;
 const ADDED_EPOCHS: f64 = 3.0;
@@ -41,6 +42,8 @@ const ADDED_EPOCHS: f64 = 3.0;
 const HOPE_MIN: f64 = 0.8;
 /// Training ends after a leg that has raised the speed by less.
 const RAISE_MIN: f64 = 1.05;
+/// It goes on all the same if the leg has made its pretrained net this many times as fast when that is the only student.
+const OWN_RAISE_MIN: f64 = 1.25;
 /// Earlier students need not learn if they keep this share of their speed-up. Chance alone takes up to a fifth.
 const KEPT_MIN: f64 = 0.75;
 /// A detector's students cannot gain enough if fewer images are empty.
@@ -53,6 +56,8 @@ struct Search<'r, 'c, 'd, 'a> {
     runner: &'r mut Runner<'c, 'd, 'a>,
     faster: &'a Faster,
     judged: Range<u32>,
+    /// See [`TRAINING_FACTOR`].
+    training_factor: f64,
     /// Known once any student has been judged.
     estimator: Option<Estimator>,
     /// For each of [`Faster::students`], the epochs that fit into its budget; `None` for a pretrained or an untimed one.
@@ -75,6 +80,7 @@ fn search_with<'r, 'c, 'd, 'a>(
         runner,
         faster,
         judged: chosen.start..chosen.end.min(chosen.start.saturating_add(JUDGED)),
+        training_factor: TRAINING_FACTOR,
         estimator: None,
         budgets: vec![None; faster.students.len()],
         trials: Trials::default(),
@@ -162,8 +168,19 @@ impl<'a> Search<'_, '_, '_, 'a> {
         }
         let mut heads = students.clone();
         for (leg, &(_, most)) in LEGS.iter().enumerate().skip(1) {
-            let places = self.hopeful(&students, most);
-            if !self.learn_on(&lessons, &mut students, &places, leg)? {
+            let mut places = self.hopeful(&students, usize::MAX);
+            // Of nets that promise about the same, the cheapest gets the most epochs. The others serve behind it as heads.
+            let is_small = |at: usize| students[at].trial.student.is_small();
+            let pretrained = places.iter().copied().filter(|&at| !is_small(at));
+            let tuned = pretrained.min_by_key(|&at| students[at].tried.cost.net.image_us() as u64);
+            places.retain(|&at| is_small(at) || Some(at) == tuned);
+            places.truncate(most);
+            let alone = |search: &Self, students: &[Judged]| {
+                tuned.map_or(1.0, |at| search.speedup(&students[at..=at]))
+            };
+            let before = alone(self, &students);
+            let has_raised = self.learn_on(&lessons, &mut students, &places, leg)?;
+            if !has_raised && alone(self, &students) < OWN_RAISE_MIN * before {
                 break;
             }
         }
@@ -202,8 +219,8 @@ impl<'a> Search<'_, '_, '_, 'a> {
         Ok([heads, small].concat())
     }
 
-    /// Whether the small net among these students, however long it learned, would be slower than the heads are now, and of no use
-    /// in front of them.
+    /// Whether the small net among these students, however long it learned, would be slower than the heads are now, and of
+    /// little use in front of them.
     fn heads_outdo_small_nets(&self, students: &[Judged]) -> bool {
         let Some(small) = students.iter().position(|own| own.trial.student.is_small()) else {
             return false;
@@ -211,7 +228,8 @@ impl<'a> Search<'_, '_, '_, 'a> {
         let mut heads = students.to_vec();
         let alone = self.hoped(&[heads.remove(small)]);
         let is_too_slow = |alone: &Estimate| alone.speedup() < HOPE_MIN * self.speedup(&heads);
-        alone.first().is_some_and(is_too_slow) && !self.hoped(students)[0].students.contains(&small)
+        let best_hope = |students: &[Judged]| self.hoped(students).first().map_or(0.0, Estimate::speedup);
+        alone.first().is_some_and(is_too_slow) && HOPE_MIN * best_hope(students) < best_hope(&heads)
     }
 
     /// Gives the students at these places a leg, and keeps what has become better. Returns whether that has clearly raised the speed.
@@ -296,7 +314,7 @@ impl<'a> Search<'_, '_, '_, 'a> {
         let at = self.faster.students.iter().position(|own| own == student);
         let guessed = cost.map(|cost| {
             self.faster
-                .epochs_within(TRAINING_FACTOR * cost.net.image_us(), self.trials.images)
+                .epochs_within(self.training_factor * cost.net.image_us(), self.trials.images)
         });
         at.and_then(|at| self.budgets[at]).or(guessed).unwrap_or(0)
     }

@@ -18,7 +18,7 @@ use crate::students::{BestSoFar, Faster};
 /// Maximum number of images on which decoding is timed.
 const TIMED: u32 = 8;
 /// Converting must save a third of the time; see [`crate::students::CONVERTING_PAYS`]. This leaves room for the estimate's error.
-const DECODING_MIN: f64 = 0.15;
+const DECODING_MIN: f64 = 0.25;
 
 /// A student that has been judged.
 #[derive(Clone)]

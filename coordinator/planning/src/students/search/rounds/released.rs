@@ -7,6 +7,9 @@ use crate::plan::confirm::Pending;
 use crate::plan::confirm::model::runs::Runner;
 use crate::students::{Faster, LEGS};
 
+/// See [`super::TRAINING_FACTOR`].
+const TRAINING_FACTOR: f64 = 4.0;
+
 pub(in crate::students::search) fn search<'a>(
     runner: &mut Runner<'_, '_, 'a>,
     faster: &'a Faster,
@@ -15,6 +18,7 @@ pub(in crate::students::search) fn search<'a>(
 }
 
 fn learn(search: &mut Search, mut students: Vec<Judged>) -> Result<Vec<Judged>, Pending> {
+    search.training_factor = TRAINING_FACTOR;
     let small = Vec::from_iter(search.faster.students.iter().filter(|one| one.is_small()));
     let (features, lessons) = search.prepare(&small)?;
     if search.faster.earlier.is_none() {
