@@ -13,12 +13,12 @@ use crate::plan::confirm::model::runs::Run;
 use crate::plan::confirm::{Pending, all, both};
 use crate::students::estimate::{Estimate, Estimator, RISKS, Tried};
 use crate::students::price::Usage;
-use crate::students::{BestSoFar, Faster};
+use crate::students::{BestSoFar, CONVERTING_PAYS, Faster};
 
 /// Maximum number of images on which decoding is timed.
 const TIMED: u32 = 8;
-/// Converting must save a third of the time; see [`crate::students::CONVERTING_PAYS`]. This leaves room for the estimate's error.
-const DECODING_MIN: f64 = 0.25;
+/// The share of the time that converting must save. Converted files are decoded too, which leaves room for the estimate's error.
+const DECODING_MIN: f64 = 1.0 - 1.0 / CONVERTING_PAYS;
 
 /// A student that has been judged.
 #[derive(Clone)]
