@@ -297,11 +297,14 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound(mon
     assert summary["faster"]["gain"]["elapsed"]["devices"] == 1 and not list(Path().glob(".t.jsonl.imgcalc/pools/*/*"))
 
     # The kept features are the channel means of timm's net. With these weights, those of the last stage exceed float16.
-    block = min(Path().glob(".t.jsonl.imgcalc/features/*/*")).read_bytes()
+    blocks = sorted(Path().glob(".t.jsonl.imgcalc/features/*/*"))
+    # Only the first sample, which times the model, has none.
+    assert sum(file.stat().st_size // (8 + 2 * 1152) for file in blocks) > 2200
+    block = blocks[0].read_bytes()
     kept = np.frombuffer(block[26 : 26 + 2 * 192], np.float16)
     pictures = np.stack([upright(row["file"]).resize((160, 160), Image.BILINEAR) for row in rows if row["step"] == "model"][:40])
     stage = net.bn1(net.conv_stem((torch.tensor(pictures) / 255 - torch.tensor([0.485, 0.456, 0.406])).div(torch.tensor([0.229, 0.224, 0.225])).permute(0, 3, 1, 2)))
-    stages = [stage := blocks(stage) for blocks in net.blocks[:3]]
+    stages = [stage := layers(stage) for layers in net.blocks[:3]]
     means = torch.cat([own.mean((2, 3)) for own in stages], 1).detach().numpy()
     assert any(np.allclose(own, kept, rtol=0.01, atol=0.01) for own in means)
 

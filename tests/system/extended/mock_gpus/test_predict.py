@@ -119,6 +119,13 @@ def test_without_a_usable_gpu_the_cpu_answers_unless_one_is_required(machine, pr
     assert_as_on_cpu(node)
 
 
+def test_a_gpu_without_room_for_one_image_names_the_way_on(machine, predict, assert_as_on_cpu):
+    node = machine(1, SIM_MAX_BATCH=0)
+    assert "--device cpu" in " ".join(predict(node, fails=True).stderr.split())
+    predict(node, "--device=cpu")
+    assert_as_on_cpu(node)
+
+
 def test_many_cores_share_one_copy_of_the_weights(machine, predict, assert_as_on_cpu):
     node = machine(0, SIM_CORES=24)
     predict(node)

@@ -12,7 +12,7 @@ use imgcalc_infer::head::Head;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::envelope;
 use imgcalc_shared::package::{InputType, Package};
-use imgcalc_shared::predict::{FrozenNet, Spent};
+use imgcalc_shared::predict::{FrozenNet, Gate, Spent};
 use std::num::NonZeroU16;
 
 const WHAT: &str = "imgcalc-head";
@@ -45,17 +45,18 @@ pub(super) fn open(
     Predictors::open(base, &Nets::Model(package.into()), resources)
 }
 
-/// The features of some images, as vectors: the kept ones, and otherwise the frozen net's. With `is_kept`, those are kept too.
+/// The features of some images, as vectors: the kept ones, and otherwise the frozen net's. `gate` is that of a round in which the head
+/// answers or is proved. New features are then kept only if the source is no larger than a pool.
 pub(super) fn features(
     net: &Predictors,
     kept: &Features,
     images: &[Loaded],
     white: Option<NonZeroU16>,
-    is_kept: bool,
+    gate: Option<&Gate>,
 ) -> anyhow::Result<(Opinions, Spent)> {
     let checksums = Vec::from_iter(images.iter().map(Loaded::checksum));
     // A student's row must say how bright its 16-bit image is, which only decoding shows.
-    let may_reuse = is_kept || white.is_none();
+    let may_reuse = gate.is_none() || white.is_none();
     let known = |checksum: &Option<u64>| kept.get(checksum.filter(|_| may_reuse)?);
     let known = Vec::from_iter(checksums.iter().map(known));
     let unknown =
@@ -67,7 +68,8 @@ pub(super) fn features(
             Features::round(features);
         }
     }
-    if is_kept {
+    let sampling = gate.and_then(|gate| gate.sampling);
+    if sampling.is_none_or(|sampling| sampling.files <= FrozenNet::POOL_MAX) {
         // Without the table's white, each 16-bit image has had its own.
         let new = checksums.iter().zip(&all).filter_map(|(checksum, opinion)| {
             let opinion = opinion

@@ -310,7 +310,10 @@ impl Batch<'_> {
         if let Err(Error::Runtime(why)) = &answer {
             self.runtime_errors += 1;
             if self.runtime_errors == FAILURES_MAX && lane.predictors.pace.gpus > 0 {
-                return Err(Failure::machine(format!("the GPU fails on many images: {why}")).into());
+                let advice = "check it with `nvidia-smi`, or use --device cpu";
+                return Err(
+                    Failure::machine(format!("the GPU fails on many images; {advice}: {why}")).into(),
+                );
             }
         }
         let reply = Reply {

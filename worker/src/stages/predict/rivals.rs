@@ -124,8 +124,8 @@ impl Rivals {
     ) -> anyhow::Result<Heard> {
         match self {
             Rivals::Head { net, features, head } => {
-                let is_kept = facts.stage.gate().is_none();
-                let (mut opinions, spent) = frozen::features(net, features, images, facts.white, is_kept)?;
+                let gate = facts.stage.gate();
+                let (mut opinions, spent) = frozen::features(net, features, images, facts.white, gate)?;
                 findings.student.add(spent);
                 if let Stage::See(_) = facts.stage {
                     let seen = images

@@ -33,7 +33,7 @@ pub(super) struct Faster {
 fn about_sample(proof: &Proof) -> Vec<String> {
     let protection = proof.protection.as_ref();
     let suspects = classes::suspects(protection);
-    let has_threshold = proof.variant.is_none() || proof.model_share > 0.0;
+    let allows_changes = suspects.is_none() && (proof.variant.is_none() || proof.model_share > 0.0);
     let mut sentences = vec![format!(
         "In a fresh random sample of {} images, {} would have changed {}{}; {}the table's share may differ.",
         grouped(proof.images),
@@ -50,7 +50,7 @@ fn about_sample(proof: &Proof) -> Vec<String> {
         } else {
             ""
         },
-        if has_threshold {
+        if allows_changes {
             "its threshold was set to allow that many, so "
         } else {
             ""
