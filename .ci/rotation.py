@@ -13,7 +13,7 @@ import tomllib
 
 TURNS = 4
 # A checkout does not say which commits were submitted together, so those of this many hours count as one change.
-CHANGE_HOURS = 6
+CHANGE_HOURS = 4
 
 
 @dataclass

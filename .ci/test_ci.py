@@ -64,9 +64,9 @@ class Rotation(InFolder):
 
     def test_a_change_counts_for_some_hours_or_since_the_named_base(self) -> None:
         self.commit(11, {"a": "new"})
-        self.commit(16, {})
+        self.commit(14, {})
         self.assertEqual(self.skipped(), "b::")
-        self.commit(18, {})
+        self.commit(16, {})
         self.assertEqual(self.skipped(), "a::|b::")
         self.assertEqual(self.skipped(base="HEAD~3"), "b::")
 
