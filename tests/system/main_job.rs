@@ -67,7 +67,8 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     }
     sandbox.assert_nothing_runs("a finished build");
 
-    let discount = number(&answer["control"], "gain").abs();
+    let status = sandbox.ask("data", &["status", "tiny", "--json"]).json();
+    let discount = number(&status["control"], "gain").abs();
     explores(&sandbox, number(&baselines[0], "accuracy"), discount);
     reports(&sandbox);
     shows_status_and_logs(&sandbox);

@@ -178,7 +178,7 @@ fn a_good_head_learns_on_while_that_pays_and_small_nets_that_it_outdoes_stop() {
 }
 
 #[test]
-fn of_several_hopeful_heads_only_the_cheapest_learns_on() {
+fn each_leg_tunes_only_the_cheapest_of_the_hopeful_heads() {
     let build = build("weights = ['w']\npretrained_sides = [16, 24, 32]", |_| {}, None);
     let sure = |net: &Net, leg: u64| match net {
         Net::Plain { .. } => 5,
@@ -200,7 +200,8 @@ fn of_several_hopeful_heads_only_the_cheapest_learns_on() {
         let first = trainings(&plan)[0].input;
         Vec::from_iter(later.map(|task| (task.input == first, task.hyper.seed)))
     };
-    assert_eq!(tuned(&build), [(true, 1), (true, 2)]);
+    // The next leg may go to another head, which has more epochs left to hope for.
+    assert!(matches!(tuned(&build)[..], [(true, 1), (_, 2)]));
     assert!(tuned(&released(build)).len() > 2);
 }
 

@@ -216,8 +216,8 @@ fn added_files_get_their_own_sample_and_the_earlier_student() {
 
 #[test]
 fn a_head_learns_until_the_rest_can_be_proved_and_leaves_the_model_few_further_images() {
-    // At the lower limit, it asks the model for more images than the proof needs.
-    for (lose, used_min) in [(0.05, 0.55), (0.01, 0.2)] {
+    // At the lower limit, a sample holds few changes, so an unlucky one leaves the model more images.
+    for (lose, unlearned_max) in [(0.05, 0.05), (0.01, 0.15)] {
         let setting = with_head(setting(27_000, &[0.1; 10], 1.1, lose));
         let folders = Vec::from_iter((0..5).map(|seed| ended(&setting, seed)));
         let mut unlearned = 0.0;
@@ -232,7 +232,7 @@ fn a_head_learns_until_the_rest_can_be_proved_and_leaves_the_model_few_further_i
         let changed = folders.iter().map(Folder::changed).sum::<f64>() / 5.0;
         println!("{}: {changed}, {unlearned}", folders[0].stages());
         assert!(
-            changed > used_min * lose && unlearned < 0.1,
+            changed > 0.5 * lose && unlearned < unlearned_max,
             "{changed}, {unlearned}"
         );
     }
