@@ -325,7 +325,7 @@ def test_faster_proves_scaled_decoding_for_a_model_without_students():
         Image.open(source).resize((1600, 1200), Image.BICUBIC).save(file)
     # No variant is tried unless the model would take 20 s, and the trial is at most a twentieth of the images.
     seconds = min(timeit.repeat(lambda: Image.open(large[0]).load(), timer=time.thread_time, number=1))
-    count = max(1300, round(36 / seconds))
+    count = max(5200, round(36 / seconds))
     for nth in range(count):
         Path(f"photos/{nth:05}.jpg").hardlink_to(large[nth % 6])
     save(torch.nn.Sequential(torch.nn.AvgPool2d(8), torch.nn.Flatten()))

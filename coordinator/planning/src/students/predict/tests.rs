@@ -296,6 +296,23 @@ fn eight_gpus_learn_only_if_that_saves_elapsed_time_and_otherwise_prove_float16(
 }
 
 #[test]
+fn a_small_folder_tries_a_variant_on_a_twentieth_of_its_images() {
+    let setting = Setting {
+        crew: Crew {
+            workers: 1,
+            width: 1,
+            gpus: 1,
+        },
+        float16: 0.4,
+        ..setting(2_000, &[0.6, 0.4], 0.0, 0.05)
+    };
+    let folder = ended(&setting, 0);
+    assert!(matches!(folder.nexts[1].stage, Stage::Compare(_)));
+    assert_eq!(folder.nexts[1].images, 100);
+    assert!(matches!(folder.final_student(), Some(StudentKind::Variant(_))));
+}
+
+#[test]
 fn sixty_four_workers_are_thirty_five_times_as_fast_as_one_on_ten_million_images() {
     let seconds = |workers: u32| {
         let crew = Crew {
