@@ -91,7 +91,7 @@ pub fn refuse_old(dir: &DataDir) -> anyhow::Result<()> {
     // That release wrote no stamp, so most ledgers need not be read.
     ensure!(
         dir.0.join(stamp::FILE).exists() || !is_old(dir),
-        "the data directory {0} was written by release 87673cb; convert it with `imgcalc migrate --dir {0} NEW_DIR \
+        "the data directory {0} was written by the first release (commit 87673cb); convert it with `imgcalc migrate --dir {0} NEW_DIR \
          --base OLD_BASE NEW_BASE`",
         dir.0.display()
     );
@@ -137,7 +137,7 @@ impl OldLedger {
         let log = Log::read(&FolderDisk::at(dir.ledger()))?;
         ensure!(
             is_old_log(&log),
-            "{name} holds no build of release 87673cb; what later releases wrote needs no migration"
+            "{name} holds no build of the first release (commit 87673cb); what later releases wrote needs no migration"
         );
         let replay = || {
             let mut ledger = match &log.snapshot {

@@ -93,7 +93,7 @@ pub async fn submit(
     notes::leave_note(&view.build, &source.needs().await?, target);
     if !reply.known && view.build.width.is_none() {
         note!(
-            "warning: this build searches as release a55b8344 did, because a coordinator is older or has never answered; `imgcalc peers list` shows which"
+            "warning: this build searches as version 0.2.0 did, because a coordinator is older or has never answered; `imgcalc peers list` shows which"
         );
     }
     if let Err(missing) = first_weights::check(&view) {

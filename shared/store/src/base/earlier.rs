@@ -52,7 +52,7 @@ pub fn check(name: &str, object: &[u8]) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::bad_data(format!(
-        "{name} was written by release 87673cb; convert its base with `imgcalc migrate --base OLD NEW`"
+        "{name} was written by the first release (commit 87673cb); convert its base with `imgcalc migrate --base OLD NEW`"
     )))
 }
 

@@ -271,7 +271,7 @@ def find(base: Base, name: str | None) -> Manifest:
     key = _imgcalc.manifest_key(digest)
     found = base.get(key)
     if re.search(rb'"skipped_count": \d+,\s+"source_bytes"', found.tobytes()):  # later ones have notes in between
-        raise DataError(f"{base.url} was written by release 87673cb; convert it with `imgcalc migrate --base OLD NEW`")
+        raise DataError(f"{base.url} was written by the first release (commit 87673cb); convert it with `imgcalc migrate --base OLD NEW`")
     with named(f"the manifest {key} in {base.url}", "is"):
         manifest = Manifest(found.tobytes())
         if manifest.digest != digest:

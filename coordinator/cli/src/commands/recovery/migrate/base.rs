@@ -36,7 +36,7 @@ impl Bases {
         }
         ensure!(
             is_old,
-            "{} holds no dataset of release 87673cb; the first value of --base is the original, and what later \
+            "{} holds no dataset of the first release (commit 87673cb); the first value of --base is the original, and what later \
              releases wrote needs no migration",
             old.url()
         );
