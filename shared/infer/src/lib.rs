@@ -43,6 +43,7 @@ pub mod net;
 pub mod planes;
 pub mod prediction;
 mod predictor;
+pub mod probe;
 pub mod runtime;
 mod session;
 pub mod steps;

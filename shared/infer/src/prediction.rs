@@ -8,6 +8,7 @@ use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Prediction {
@@ -61,6 +62,17 @@ impl ClassMap {
         let row = (2 * row + 1) * self.size.height / (2 * size.height);
         let column = (2 * column + 1) * self.size.width / (2 * size.width);
         self.classes[(row * self.size.width + column) as usize]
+    }
+
+    /// For each class in ascending order, the start and the length of each run of its pixels.
+    pub fn runs(&self) -> Vec<(u16, Vec<usize>)> {
+        let mut runs: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
+        let mut start = 0;
+        for run in self.classes.chunk_by(PartialEq::eq) {
+            runs.entry(run[0]).or_default().extend([start, run.len()]);
+            start += run.len();
+        }
+        runs.into_iter().collect()
     }
 }
 
@@ -129,6 +141,17 @@ impl Prediction {
         classes
     }
 
+    /// Whether its probabilities and the positions of its objects are finite numbers.
+    pub fn is_finite(&self) -> bool {
+        let objects = self.objects();
+        let points = (0..objects.len())
+            .filter_map(|at| self.part(at))
+            .flat_map(|part| part.points.as_flattened());
+        let edges = objects.iter().flat_map(|object| &object.edges.0);
+        let scores = self.probabilities().unwrap_or_default().iter();
+        scores.chain(edges).chain(points).all(|number| number.is_finite())
+    }
+
     /// Its text in the package's alphabet. Without one, the classes' numbers stand apart.
     pub fn spelled(&self, package: &Package) -> String {
         let all: Vec<_> = self
@@ -193,6 +216,31 @@ impl Prediction {
             | Prediction::Text(..) => {}
         }
     }
+}
+
+/// The best first. Of equal scores the later class wins, as in [`Model::decision`].
+pub fn best_scores(all: &[f32], count: usize) -> Vec<(u16, f32)> {
+    let order = |a: &(u16, f32), b: &(u16, f32)| b.1.total_cmp(&a.1).then(b.0.cmp(&a.0));
+    let mut scores: Vec<(u16, f32)> = (0..=u16::MAX).zip(all.iter().copied()).collect();
+    if scores.len() > count {
+        scores.select_nth_unstable_by(count, order);
+        scores.truncate(count);
+    }
+    scores.sort_unstable_by(order);
+    scores
+}
+
+/// The labels to keep, which are no fewer than `fewest` if the model has as many, and the score from which none is missing.
+pub fn best_labels(all: &[f32], fewest: usize, model: &Model) -> (Vec<(u16, f32)>, f64) {
+    let reaching = |least: f64| all.iter().filter(|score| f64::from(**score) >= least).count();
+    let most = reaching(model.threshold) + Shortlist::SPARE_MAX;
+    let count = reaching(Shortlist::lowest_floor(model)).min(most).max(fewest);
+    let mut scores = best_scores(all, count + 1);
+    let floor = scores
+        .get(count)
+        .map_or(0.0, |(_, score)| f64::from(*score).next_up());
+    scores.truncate(count);
+    (scores, floor)
 }
 
 /// The package's model, if it gets ordinary files. Behind students, a model that finds places always does.

@@ -3,18 +3,17 @@
 use super::Loaded;
 use crate::stages::ahead::ahead;
 use crate::stages::{Observer, stop_if_asked};
-use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
+use imgcalc_codec::{Picture, PixelDecoder, Transform};
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::codec_like;
 use imgcalc_infer::loss::distance;
+use imgcalc_infer::probe::{Part, plus};
 use imgcalc_shared::format::{Family, Positions, Table};
 use imgcalc_shared::task::{Encoding, ModelTask, Probed};
 use rayon::prelude::*;
 
 /// The step that is rounded to. With a much smaller one, the error of a block's mean would vanish in 8-bit pixels.
 const STEP: f64 = 40.0;
-/// The picture of an error alone varies around this level.
-const GREY: u8 = 128;
 
 pub(super) fn run(
     loaded: &mut Loaded,
@@ -39,8 +38,7 @@ pub(super) fn run(
             .iter_mut()
             .for_each(|exact| *exact = (*exact / STEP).round() * STEP - *exact);
         let rounded = parts.par_iter().map(|part| {
-            let own = part.of(&errors);
-            let energy: i64 = own.iter().map(|&error| i64::from(error).pow(2)).sum();
+            let (own, energy) = part.of(&errors);
             anyhow::Ok((read(&plus(picture, &pixels.picture(&own)?)), energy as f64))
         });
         let (pictures, own_energies): (Vec<Picture>, Vec<f64>) = rounded.collect::<Result<_, _>>()?;
@@ -88,79 +86,4 @@ pub(super) fn run(
 fn shares(parts: &[f64]) -> Vec<f64> {
     let total = parts.iter().sum::<f64>().max(f64::MIN_POSITIVE);
     parts.iter().map(|part| part / total).collect()
-}
-
-/// The values on which one digit acts, as weights.
-struct Part {
-    /// In storage order.
-    coefficients: Vec<f64>,
-    blocks: Vec<f64>,
-}
-
-impl Part {
-    /// The bands of each channel, and then the regions.
-    fn all(layout: Layout) -> Vec<Part> {
-        let family = layout.family();
-        let cells = Vec::from_iter(layout.runs(family.rings()).flat_map(|(ring, channel)| {
-            family.cells(ring).map(move |cell| {
-                (
-                    usize::from(channel),
-                    Table::shares(family.block, family.frequencies(cell)),
-                )
-            })
-        }));
-        let band = |band: usize| Part {
-            coefficients: cells
-                .iter()
-                .map(|(channel, shares)| {
-                    f64::from(*channel == band / Table::KNOTS) * shares[band % Table::KNOTS].sqrt()
-                })
-                .collect(),
-            blocks: vec![1.0; layout.blocks()],
-        };
-        let region = |region: usize| Part {
-            coefficients: vec![1.0; cells.len()],
-            blocks: Positions::shares(region, layout.grid())
-                .into_iter()
-                .map(f64::sqrt)
-                .collect(),
-        };
-        let regions = (0..Positions::REGIONS)
-            .filter(|_| Positions::suit(layout.grid()))
-            .map(region);
-        (0..usize::from(layout.channels()) * Table::KNOTS)
-            .map(band)
-            .chain(regions)
-            .collect()
-    }
-
-    fn of(&self, errors: &[f64]) -> Vec<i16> {
-        let mut own = vec![0; errors.len()];
-        for (nth, weight) in self
-            .coefficients
-            .iter()
-            .enumerate()
-            .filter(|(_, weight)| **weight > 0.0)
-        {
-            for (at, share) in (nth * self.blocks.len()..)
-                .zip(&self.blocks)
-                .filter(|(_, share)| **share > 0.0)
-            {
-                own[at] = (weight * share * errors[at]).round() as i16;
-            }
-        }
-        own
-    }
-}
-
-fn plus(picture: &Picture, error: &Picture) -> Picture {
-    let samples = picture
-        .samples
-        .iter()
-        .zip(&error.samples)
-        .map(|(level, error)| level.saturating_add_signed(error.wrapping_sub(GREY).cast_signed()));
-    Picture {
-        samples: samples.collect(),
-        ..*picture
-    }
 }
