@@ -14,7 +14,7 @@ mod unread;
 
 use crate::Picture;
 use image::metadata::Orientation;
-use image::{DynamicImage, GrayImage, RgbImage};
+use image::{DynamicImage, ImageBuffer, Luma, Pixel, Rgb, imageops};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use limits::admit;
@@ -23,6 +23,7 @@ use std::sync::MutexGuard;
 pub use jpeg::{Jpeg, first_picture as jpeg, is_jpeg, read_stored as read_stored_jpeg};
 pub use levels::{opaque, white_for};
 pub use limits::BadImage;
+pub use others::decoder_of;
 pub use scaled::ScaledReader;
 
 /// A decoded file.
@@ -217,24 +218,35 @@ fn upright(picture: Picture, orientation: Orientation) -> Picture {
     if orientation == Orientation::NoTransforms {
         return picture;
     }
-    let Picture {
-        size: Size { height, width },
-        channels,
-        samples,
-    } = picture;
-    let image = match channels {
-        1 => GrayImage::from_raw(width, height, samples).map(DynamicImage::from),
-        _ => RgbImage::from_raw(width, height, samples).map(DynamicImage::from),
-    };
+    match picture.channels {
+        1 => turned::<Luma<u8>>(picture, orientation),
+        _ => turned::<Rgb<u8>>(picture, orientation),
+    }
+}
+
+/// As `DynamicImage::apply_orientation`, but these generic functions are compiled here, with full optimisation.
+fn turned<P: Pixel<Subpixel = u8> + 'static>(picture: Picture, orientation: Orientation) -> Picture {
+    let image = ImageBuffer::<P, _>::from_raw(picture.size.width, picture.size.height, picture.samples);
     let mut image = image.expect("a picture has all its samples");
-    image.apply_orientation(orientation);
+    match orientation {
+        Orientation::NoTransforms | Orientation::FlipHorizontal => {}
+        Orientation::Rotate90 | Orientation::Rotate90FlipH => image = imageops::rotate90(&image),
+        Orientation::Rotate270 | Orientation::Rotate270FlipH => image = imageops::rotate270(&image),
+        Orientation::Rotate180 => imageops::rotate180_in_place(&mut image),
+        Orientation::FlipVertical => imageops::flip_vertical_in_place(&mut image),
+    }
+    if let Orientation::FlipHorizontal | Orientation::Rotate90FlipH | Orientation::Rotate270FlipH =
+        orientation
+    {
+        imageops::flip_horizontal_in_place(&mut image);
+    }
     Picture {
         size: Size {
             height: image.height(),
             width: image.width(),
         },
-        channels,
-        samples: image.into_bytes(),
+        channels: picture.channels,
+        samples: image.into_raw(),
     }
 }
 

@@ -34,8 +34,7 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
             ));
         }
     };
-    let reader = ImageReader::with_format(Cursor::new(&bytes[..]), format);
-    let mut decoder = reader.into_decoder().map_err(reason)?;
+    let mut decoder = decoder_of(&bytes, format).map_err(reason)?;
     let (width, height) = decoder.dimensions();
     Source::of(Size { height, width }, file.len(), || {
         if format == ImageFormat::Tiff
@@ -48,6 +47,13 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
         let image = DynamicImage::from_decoder(decoder).map_err(reason)?;
         Ok((image, orientation))
     })
+}
+
+/// The library's decoder for a file. Other crates take it from here, or they would compile every decoder again.
+pub fn decoder_of(file: &[u8], format: ImageFormat) -> Result<Box<dyn ImageDecoder + '_>, ImageError> {
+    Ok(Box::new(
+        ImageReader::with_format(Cursor::new(file), format).into_decoder()?,
+    ))
 }
 
 /// Whether a TIFF file marks its first picture as a smaller version of another one.

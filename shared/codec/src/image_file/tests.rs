@@ -1,6 +1,6 @@
 use super::*;
 use image::codecs::jpeg::JpegEncoder;
-use image::{ImageBuffer, ImageFormat, Luma};
+use image::{GrayImage, ImageFormat, RgbImage};
 use std::io::Cursor;
 
 fn jpeg_file() -> Vec<u8> {

@@ -11,11 +11,10 @@ use super::source::{Listed, container_of};
 use crate::files::image_file;
 use crate::pass::listing::Item;
 use crate::sources::names::ends_in;
-use image::{ImageDecoder, ImageReader};
-use imgcalc_codec::image_file::{Levels, white_for};
+use image::ImageDecoder;
+use imgcalc_codec::image_file::{Levels, decoder_of, white_for};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
-use std::io::Cursor;
 use std::num::NonZeroU16;
 
 /// The number of files that give the first white.
@@ -110,9 +109,7 @@ fn levels_within(files: &Files, item: &Item, bytes_max: u64) -> anyhow::Result<O
         }
     }
     let file = files.read(item, None)?.map_err(anyhow::Error::msg)?;
-    let decoder = ImageReader::new(Cursor::new(&file[..]))
-        .with_guessed_format()?
-        .into_decoder();
+    let decoder = image::guess_format(&file).and_then(|format| decoder_of(&file, format));
     let colour = decoder
         .ok()
         .filter(|decoder| decoder.total_bytes() <= bytes_max)

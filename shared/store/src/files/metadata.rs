@@ -4,7 +4,8 @@ use super::{avif, image_file};
 use chrono::{FixedOffset, NaiveDateTime};
 use exif::{Exif, In, Tag, Value};
 use image::metadata::Orientation;
-use image::{ImageDecoder, ImageFormat, ImageReader};
+use image::{ImageDecoder, ImageFormat};
+use imgcalc_codec::image_file::decoder_of;
 use imgcalc_native::heic;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
@@ -185,9 +186,7 @@ impl Metadata {
             }
             _ => {}
         }
-        let mut decoder = ImageReader::with_format(Cursor::new(file), format?)
-            .into_decoder()
-            .ok()?;
+        let mut decoder = decoder_of(file, format?).ok()?;
         self.sides = Some(decoder.dimensions().into());
         self.orientation = decoder.orientation().ok();
         self.has_alpha = decoder.color_type().has_alpha();
