@@ -8,7 +8,7 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 25] = [
+const ARROWS: [(&str, &str); 26] = [
     ("shared", ""),
     ("shared/codec", "shared"),
     ("shared/native", "shared codec"),
@@ -16,7 +16,8 @@ const ARROWS: [(&str, &str); 25] = [
     ("shared/program", "shared"),
     ("shared/version", ""),
     ("shared/store", "shared codec native program"),
-    ("shared/data", "shared codec native program store"),
+    ("shared/table", "shared codec program store"),
+    ("shared/data", "shared codec native program store table"),
     ("shared/bindings/c", "shared codec"),
     ("shared/bindings/python", "shared codec data infer"),
     ("shared/bindings/wasm", "shared codec"),

@@ -20,15 +20,12 @@
 
 mod answer;
 mod catalog;
-mod cells;
 mod check;
 mod coco;
 mod collect;
 mod columns;
-mod corrections;
 mod doubts;
 mod draw;
-mod features;
 mod files;
 mod history;
 mod identity;
@@ -36,7 +33,6 @@ mod index;
 mod listing;
 mod lock;
 mod overview;
-mod parquet;
 mod partial;
 mod place;
 mod pool;
@@ -45,8 +41,6 @@ mod records;
 mod released;
 mod request;
 mod round;
-mod row;
-mod row_file;
 mod rules;
 mod run;
 mod section;
@@ -54,19 +48,20 @@ mod selection;
 mod shard;
 mod siblings;
 mod source;
+mod stamper;
 mod stored;
 #[cfg(test)]
 mod tests;
-mod text_formats;
-mod view;
 mod white;
 mod write;
+
+use imgcalc_table::{cells, corrections, features, parquet, row, row_file, text_formats, view};
 
 pub use crate::labels::run_lengths::stretched_mask;
 pub use answer::{Fetch, Lane, Loaded, Reply, RoundFacts, Watcher};
 pub use catalog::{LeftOut, PassedOver};
-pub use cells::{Cells, Extras};
-pub use coco::{CocoLabels, FULL_MASKS};
+pub use cells::{Cells, Extras, FULL_MASKS};
+pub use coco::CocoLabels;
 pub use corrections::Correction;
 pub use features::{Features, store_frozen_net};
 pub use identity::identity_of_package;

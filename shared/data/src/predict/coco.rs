@@ -1,8 +1,8 @@
 //! Writes a detector's rows as COCO results (<https://cocodataset.org/#format-results>).
 
-use super::cells::Cells;
+use super::cells::{Cells, FULL_MASKS, cell};
 use super::source::{Listed, NameRange, Source};
-use super::write::{RowSource, TableWriter, cell};
+use super::write::{RowSource, TableWriter};
 use crate::files::image_file::EXTENSIONS;
 use crate::labels::coco_ids::{Annotations, Image, RelevantFiles};
 use crate::labels::run_lengths::stretched_mask;
@@ -17,9 +17,6 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
 use std::path::Path;
-
-/// The cell that holds the mask of each object at the image's size, from [`stretched_mask`]. It is not a column.
-pub const FULL_MASKS: &str = "full_masks";
 
 const UNKNOWN_IMAGES: &str = "images that are not in --labels, and are left out of the COCO results";
 const UNKNOWN_CLASSES: &str =

@@ -1,7 +1,6 @@
 //! Finds signs in a detector's rows that they may not say all that the model means.
 
-use super::cells::Cells;
-use super::write::cell;
+use super::cells::{Cells, cell};
 use imgcalc_shared::package::Package;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

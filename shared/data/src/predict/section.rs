@@ -2,10 +2,11 @@
 
 use super::catalog::{Changes, RowCounts, Snapshot, item_of};
 use super::round::Wanted;
-use super::row::{Row, RowKind, Stamper};
+use super::row::{Row, RowKind};
 use super::rules::Rules;
 use super::shard::ShardEnd;
 use super::source::Listed;
+use super::stamper::Stamper;
 use super::{Correction, Run, row_file};
 use crate::pass::listing::{Item, Origin};
 use anyhow::Context;

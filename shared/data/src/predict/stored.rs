@@ -2,9 +2,10 @@
 
 use crate::{Base, pass};
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::task::{Failure, FailureClass};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+pub(super) use super::row_file::unless_damaged;
 
 /// A shorter list is not worth a request.
 const INLINE_MAX: usize = 4;
@@ -40,15 +41,6 @@ impl<T: Clone + Serialize + DeserializeOwned> StoredList<T> {
             StoredList::Inline(list) => Ok(list.clone()),
             StoredList::Key(key) => pass::read(base, key),
         }
-    }
-}
-
-/// `None` if an object is missing or damaged. An outage, and an object of a newer release, stay errors.
-pub(super) fn unless_damaged<T>(result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
-    let is_damage = |failure: &Failure| failure.class == FailureClass::BadData;
-    match result {
-        Err(error) if error.downcast_ref().is_some_and(is_damage) => Ok(None),
-        result => result.map(Some),
     }
 }
 

@@ -74,13 +74,16 @@ impl Lane for Echo<'_> {
             anyhow::ensure!(text != "crash", "crashed");
             let class = WORDS.iter().position(|word| text.split(' ').next() == Some(word));
             let is_by_student = text.starts_with("six") && matches!(self.0.stage, Stage::Cascade(_));
+            let step = if is_by_student { "keep-2" } else { "model" };
             let decoded = crate::image_file::decode_fitted(&file, None, fit, None).ok();
             replies.push(Some(Reply {
-                answer: Ok(KeptAnswer::of_class(
-                    class.unwrap_or(0) as u16,
-                    1.0,
-                    if is_by_student { "keep-2" } else { "model" },
-                )),
+                answer: Ok(KeptAnswer {
+                    json: format!(
+                        r#"[{{"step":"{step}"}},{{"classes":[[{},1.0]]}}]"#,
+                        class.unwrap_or(0)
+                    ),
+                    values: Vec::new(),
+                }),
                 is_by_student,
                 is_passing: false,
                 levels: decoded

@@ -1,6 +1,6 @@
 //! Writes a stream of rows as the files of a table, and counts them.
 
-use super::cells::{Cells, Extras, columns};
+use super::cells::{Cells, Extras, cell, columns};
 use super::coco::CocoLabels;
 use super::doubts::Doubts;
 use super::parquet::ParquetWriter;
@@ -207,11 +207,4 @@ impl TableWriter<'_> {
         drop(rows);
         Ok((draft, summary))
     }
-}
-
-/// Finds a cell by comparing names, which is faster than hashing for so few.
-pub(super) fn cell<'a>(cells: &'a Cells, name: &str) -> Option<&'a Value> {
-    cells
-        .iter()
-        .find_map(|(column, value)| (column == name).then_some(value))
 }

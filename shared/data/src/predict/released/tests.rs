@@ -1,7 +1,8 @@
 use super::*;
 use crate::convert::tests::tar_of;
-use crate::predict::row::{Row, Stamper};
+use crate::predict::row::Row;
 use crate::predict::source::Source;
+use crate::predict::stamper::Stamper;
 use crate::predict::{Correction, View, choose_sibling, siblings};
 use crate::{nets, pass};
 use image::{ImageBuffer, ImageFormat, Luma};

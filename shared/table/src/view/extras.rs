@@ -2,7 +2,7 @@
 
 use super::kept::Header;
 use super::{EDGES, Finding, KeptAnswer, View, name, real};
-use crate::predict::cells::{CORNERS, Cells, is_yes_or_no, own_score_column, top_columns};
+use crate::cells::{CORNERS, Cells, is_yes_or_no, own_score_column, top_columns};
 use serde_json::Value;
 
 impl View {
@@ -61,7 +61,7 @@ impl View {
 }
 
 /// A row for each object in an image's row, in pixels. An image without any keeps one row.
-pub(in crate::predict) fn object_rows(mut image: Cells) -> Vec<Cells> {
+pub fn object_rows(mut image: Cells) -> Vec<Cells> {
     let sides = ["width", "height"].map(|side| image.get(side).and_then(Value::as_f64));
     // A hundredth of a pixel is about as fine as the shares are.
     let pixels = |share: &Value, axis: usize| -> Value {

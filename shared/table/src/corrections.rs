@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The version of the rows that this release computes. Those of 0.4 have the version 0.
-pub(super) const VERSION: u32 = 2;
+pub const VERSION: u32 = 2;
 /// From this version on, an answer has the time and the place of its image, if its file was read.
-pub(super) const CAPTURES_FROM: u32 = 2;
+pub const CAPTURES_FROM: u32 = 2;
 /// The number of objects that version 0 kept of an image.
 const EARLIER_OBJECTS_MAX: usize = 300;
 
@@ -51,11 +51,11 @@ enum Concerns {
 }
 
 /// An answer of a released table, with what is known about that table.
-pub(super) struct ReleasedRow<'a> {
-    pub(super) cells: &'a Cells,
-    pub(super) is_by_student: bool,
-    pub(super) package: &'a Package,
-    pub(super) is_coco: bool,
+pub struct ReleasedRow<'a> {
+    pub cells: &'a Cells,
+    pub is_by_student: bool,
+    pub package: &'a Package,
+    pub is_coco: bool,
 }
 
 impl Correction {
@@ -133,7 +133,7 @@ impl Correction {
     }
 
     /// The first correction that a row of this version lacks, as far as the row itself shows that.
-    pub(super) fn of(stored: &ReleasedRow, version: u32) -> Option<Correction> {
+    pub fn of(stored: &ReleasedRow, version: u32) -> Option<Correction> {
         Correction::ALL
             .into_iter()
             .find(|correction| match correction.facts().0 {
@@ -161,7 +161,7 @@ impl ReleasedRow<'_> {
 }
 
 /// Whether a file that got this error under this version may be read now.
-pub(super) fn may_be_readable(error: &str, version: u32) -> bool {
+pub fn may_be_readable(error: &str, version: u32) -> bool {
     let causes = [
         "a HEIC file",
         "a HEIF file",

@@ -1,14 +1,14 @@
 //! Rows to the columns of a Parquet file, and back. A missing value is 0 or empty.
 
 use super::Header;
-use crate::Base;
-use crate::base::unreadable;
-use crate::predict::row::{Content, Row, RowKind};
-use crate::predict::view::KeptAnswer;
+use crate::row::{Content, Row, RowKind};
+use crate::view::KeptAnswer;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::envelope;
+use imgcalc_store::Base;
+use imgcalc_store::base::unreadable;
 use parquet::basic::Compression;
 use parquet::column::reader::ColumnReaderImpl;
 use parquet::data_type::{ByteArray, ByteArrayType, DataType, Int64Type};
@@ -135,7 +135,7 @@ fn row_of(numbers: [u64; NUMBERS], binaries: [&[u8]; 5]) -> anyhow::Result<Row> 
     })
 }
 
-pub(in crate::predict) fn encode(header: &Header, rows: &[Row]) -> anyhow::Result<Vec<u8>> {
+pub fn encode(header: &Header, rows: &[Row]) -> anyhow::Result<Vec<u8>> {
     let properties = WriterProperties::builder()
         .set_compression(Compression::ZSTD(Default::default()))
         .set_dictionary_enabled(false)
@@ -254,7 +254,7 @@ pub(super) fn rows(base: &Base, key: &str) -> anyhow::Result<Vec<Row>> {
 }
 
 /// The checksums of the images in a file, which are read without its answers.
-pub(in crate::predict) fn checksums(base: &Base, key: &str, bytes: u64) -> anyhow::Result<Vec<u64>> {
+pub fn checksums(base: &Base, key: &str, bytes: u64) -> anyhow::Result<Vec<u64>> {
     let footer = footer(base, key, bytes)?;
     let &(start, length, _) = footer.columns.first().context("a column is missing")?;
     let values = footer.column::<Int64Type>(key, &base.get_range(key, 0..start + length)?, 0)?;

@@ -10,82 +10,77 @@
 mod encoding;
 
 use super::row::{Row, RowKind};
-use super::stored::unless_damaged;
-use crate::Base;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::predict::Findings;
+use imgcalc_shared::task::{Failure, FailureClass};
+use imgcalc_store::Base;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub(super) use encoding::{checksums, encode};
+pub use encoding::{checksums, encode};
 
-pub(super) const ANSWERS: &str = "answers";
+pub const ANSWERS: &str = "answers";
 /// A file ends once its rows take this much memory. Reusing one answer means reading its whole file.
-pub(super) const FILE_BYTES: usize = 4 << 20;
+pub const FILE_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Header {
-    /// See [`super::Request::identity`].
-    pub(super) identity: Digest,
-    pub(super) contents: Contents,
-    pub(super) note: Option<UnitNote>,
+pub struct Header {
+    /// The identity of the nets whose answers these are.
+    pub identity: Digest,
+    pub contents: Contents,
+    pub note: Option<UnitNote>,
 }
 
 /// What can be known of a file without reading its rows.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Contents {
+pub struct Contents {
     /// The digest of the source's listing when it was written; `None` for rows of version 0.4.
-    pub(super) listing: Option<Digest>,
+    pub listing: Option<Digest>,
     /// The lowest and the highest name; `None` without rows.
-    pub(super) names: Option<(String, String)>,
-    pub(super) has_names_beyond_ascii: bool,
-    pub(super) rows: u64,
+    pub names: Option<(String, String)>,
+    pub has_names_beyond_ascii: bool,
+    pub rows: u64,
     /// The number of answers and errors whose files were in the source, and the name of one.
-    pub(super) results: u64,
-    pub(super) example: Option<String>,
-    pub(super) errors: u64,
+    pub results: u64,
+    pub example: Option<String>,
+    pub errors: u64,
     /// The highest level in an image of 16 bits.
-    pub(super) brightest: Option<u16>,
+    pub brightest: Option<u16>,
     /// By the ids of rounds.
-    pub(super) sums: BTreeMap<u64, ContentSums>,
+    pub sums: BTreeMap<u64, ContentSums>,
 }
 
 /// Sums of the checksums of answered images. A proof still covers the same images if those that have gone equal those that have moved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ContentSums {
-    pub(super) in_place: u64,
-    pub(super) gone: u64,
-    pub(super) moved: u64,
+pub struct ContentSums {
+    pub in_place: u64,
+    pub gone: u64,
+    pub moved: u64,
 }
 
 /// How far a file takes the unit of a round.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct UnitNote {
+pub struct UnitNote {
     /// The number of the unit's images that it covers. Some may have no row.
-    pub(super) images: u64,
-    pub(super) is_last: bool,
-    pub(super) findings: Findings,
+    pub images: u64,
+    pub is_last: bool,
+    pub findings: Findings,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct RowFile {
-    pub(super) key: String,
-    pub(super) bytes: u64,
-    pub(super) contents: Contents,
+pub struct RowFile {
+    pub key: String,
+    pub bytes: u64,
+    pub contents: Contents,
 }
 
 impl Header {
-    pub(super) fn of(
-        identity: Digest,
-        listing: Option<Digest>,
-        rows: &[Row],
-        note: Option<UnitNote>,
-    ) -> Header {
+    pub fn of(identity: Digest, listing: Option<Digest>, rows: &[Row], note: Option<UnitNote>) -> Header {
         // The error of a shard is named without the slash, and so may lie before its section.
         let has_others = rows.iter().any(|row| row.kind != RowKind::Unusable);
         let names = || {
@@ -124,13 +119,13 @@ impl Header {
     }
 
     /// `None` if the file is missing or damaged.
-    pub(super) fn read(base: &Base, key: &str, bytes: u64) -> anyhow::Result<Option<Header>> {
+    pub fn read(base: &Base, key: &str, bytes: u64) -> anyhow::Result<Option<Header>> {
         unless_damaged(encoding::header(base, key, bytes))
     }
 }
 
 /// Stores rows under a key that has this word and their digest.
-pub(super) fn write(
+pub fn write(
     base: &Base,
     word: &str,
     identity: Digest,
@@ -149,13 +144,22 @@ pub(super) fn write(
 }
 
 /// `None` if the file is missing or damaged.
-pub(super) fn read(base: &Base, key: &str) -> anyhow::Result<Option<Vec<Row>>> {
+pub fn read(base: &Base, key: &str) -> anyhow::Result<Option<Vec<Row>>> {
     unless_damaged(encoding::rows(base, key))
 }
 
 /// The keys and lengths of all such files, sorted.
-pub(super) fn list(base: &Base) -> anyhow::Result<Vec<(String, u64)>> {
+pub fn list(base: &Base) -> anyhow::Result<Vec<(String, u64)>> {
     let mut files = base.list(ANSWERS)?;
     files.retain(|(key, _)| key.ends_with(".parquet"));
     Ok(files)
+}
+
+/// `None` if an object is missing or damaged. An outage, and an object of a newer release, stay errors.
+pub fn unless_damaged<T>(result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
+    let is_damage = |failure: &Failure| failure.class == FailureClass::BadData;
+    match result {
+        Err(error) if error.downcast_ref().is_some_and(is_damage) => Ok(None),
+        result => result.map(Some),
+    }
 }

@@ -5,7 +5,6 @@
 //! features/NET-WHITE/TIME-DIGEST   magic, version │ width: u16 │ for each image: checksum: u64, width × float16 │ checksum
 //! ```
 
-use crate::Base;
 use anyhow::Context;
 use half::f16;
 use imgcalc_codec::sealed::{BadBytes, Magic, seal};
@@ -14,12 +13,13 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::model_key;
 use imgcalc_shared::package::feature_net;
 use imgcalc_shared::predict::FrozenNet;
+use imgcalc_store::Base;
 use safetensors::{Dtype, SafeTensors};
 use std::collections::{HashMap, HashSet};
 use std::num::NonZeroU16;
 use std::sync::{PoisonError, RwLock};
 
-pub(super) const FEATURES: &str = "features";
+pub const FEATURES: &str = "features";
 const MAGIC: Magic = Magic {
     name: "imgcalc-frozen",
     version: 1,

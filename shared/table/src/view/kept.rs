@@ -7,14 +7,14 @@
 //!
 //! The header says which views the answer serves, and can be read without the rest.
 
-use crate::files::metadata::Capture;
-use crate::predict::cells::Cells;
+use crate::cells::Cells;
 use anyhow::Context;
 use imgcalc_shared::detection::{Edges, Mask};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Scores};
 use imgcalc_shared::package::Package;
+use imgcalc_store::files::metadata::Capture;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
@@ -85,7 +85,7 @@ pub struct Dissent {
 /// The step that has answered, and the limits of its finding. Without any limit, the answer serves all views.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(in crate::predict) struct Header<'a> {
+pub struct Header<'a> {
     #[serde(borrow)]
     pub(super) step: Cow<'a, str>,
     /// The lowest threshold that it serves for all classes.
@@ -179,15 +179,6 @@ impl KeptAnswer {
         KeptAnswer::encode(&header, finding)
     }
 
-    #[cfg(test)]
-    pub fn of_class(class: u16, confidence: f32, step: &str) -> KeptAnswer {
-        let header = Header {
-            step: step.into(),
-            ..Header::default()
-        };
-        KeptAnswer::encode(&header, &Finding::Classes(vec![(class, confidence)]))
-    }
-
     fn encode(header: &Header, finding: &Finding) -> KeptAnswer {
         KeptAnswer {
             json: serde_json::to_string(&(header, finding)).expect("numbers and text serialise"),
@@ -207,7 +198,7 @@ impl KeptAnswer {
         self.note("dissent", dissent);
     }
 
-    pub(in crate::predict) fn note_capture(&mut self, capture: &Capture) {
+    pub fn note_capture(&mut self, capture: &Capture) {
         if *capture != Capture::default() {
             self.note("capture", capture);
         }
@@ -219,7 +210,7 @@ impl KeptAnswer {
         self.json.insert_str("[{".len(), &format!("\"{field}\":{value},"));
     }
 
-    pub(in crate::predict) fn dissent(&self) -> Option<Dissent> {
+    pub fn dissent(&self) -> Option<Dissent> {
         self.header()?.dissent
     }
 
@@ -230,7 +221,7 @@ impl KeptAnswer {
         .ok()
     }
 
-    pub(in crate::predict) fn decode(&self) -> anyhow::Result<(Header<'_>, Finding)> {
+    pub fn decode(&self) -> anyhow::Result<(Header<'_>, Finding)> {
         let (header, mut finding): (Header, Finding) = serde_json::from_str(&self.json)
             .context("a kept answer cannot be read; if a newer release wrote it, upgrade imgcalc")?;
         if let Finding::Vector { values } = &mut finding {

@@ -1,7 +1,6 @@
 //! Writes rows as CSV or as JSON Lines.
 
-use super::cells::{Cells, Column};
-use super::write::cell;
+use super::cells::{Cells, Column, cell};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -9,8 +8,8 @@ use std::io::{self, Write};
 /// Excel reads a CSV file as UTF-8 only if it starts with this.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-pub(super) fn json_lines(
-    out: &mut impl Write,
+pub fn json_lines(
+    out: &mut dyn Write,
     columns: &[Column],
     rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
 ) -> anyhow::Result<()> {
@@ -32,8 +31,8 @@ pub(super) fn json_lines(
 }
 
 /// Lists are written as JSON.
-pub(super) fn csv(
-    out: &mut impl Write,
+pub fn csv(
+    out: &mut dyn Write,
     columns: &[Column],
     is_ascii: bool,
     rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
@@ -69,7 +68,7 @@ pub(super) fn csv(
 }
 
 /// Quotes a field with any usual separator, because a spreadsheet may split lines at another one than the comma.
-fn write_field(out: &mut impl Write, field: &[u8]) -> io::Result<()> {
+fn write_field(out: &mut dyn Write, field: &[u8]) -> io::Result<()> {
     let is_special = |byte: &u8| matches!(byte, b',' | b';' | b'\t' | b'|' | b'"' | b'\r' | b'\n');
     if !field.iter().any(is_special) {
         return out.write_all(field);

@@ -10,8 +10,11 @@ use std::collections::BTreeSet;
 /// The cells of a row, by the names of their columns. An empty cell is missing.
 pub type Cells = Map<String, Value>;
 
+/// The cell that holds the mask of each object at the image's size, as COCO writes it. It is not a column.
+pub const FULL_MASKS: &str = "full_masks";
+
 /// The edges of an object in pixels.
-pub(super) const CORNERS: [&str; 4] = ["x_min", "y_min", "x_max", "y_max"];
+pub const CORNERS: [&str; 4] = ["x_min", "y_min", "x_max", "y_max"];
 
 /// What a table shows beyond its usual columns. The fields have the names of their options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -54,7 +57,7 @@ impl Extras {
     }
 }
 
-pub(super) fn is_yes_or_no(package: &Package) -> bool {
+pub fn is_yes_or_no(package: &Package) -> bool {
     package
         .model
         .as_ref()
@@ -62,7 +65,7 @@ pub(super) fn is_yes_or_no(package: &Package) -> bool {
 }
 
 /// `rank` counts from 1.
-pub(super) fn top_columns(rank: u16) -> [(String, Type); 3] {
+pub fn top_columns(rank: u16) -> [(String, Type); 3] {
     [
         ("class", Type::Text),
         ("class_id", Type::Whole),
@@ -71,12 +74,12 @@ pub(super) fn top_columns(rank: u16) -> [(String, Type); 3] {
     .map(|(name, kind)| (format!("{name}_{rank}"), kind))
 }
 
-pub(super) fn own_score_column(class: &str) -> String {
+pub fn own_score_column(class: &str) -> String {
     format!("score_{class}")
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Type {
+pub enum Type {
     Text,
     Real,
     /// For degrees, of which a float32 holds too few digits.
@@ -84,19 +87,19 @@ pub(super) enum Type {
     Whole,
 }
 
-pub(super) type Field = (&'static str, Type);
+pub type Field = (&'static str, Type);
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Shape {
+pub enum Shape {
     One(Type),
     List(Type),
     Records(Vec<Field>),
 }
 
-pub(super) type Column = (String, Shape);
+pub type Column = (String, Shape);
 
 /// The names of the columns and fields are part of the public interface.
-pub(super) fn columns(package: &Package, extras: Extras) -> Vec<Column> {
+pub fn columns(package: &Package, extras: Extras) -> Vec<Column> {
     use Type::{Double, Real, Text, Whole};
     let class = [("class", Text), ("confidence", Real)];
     let edges = ["left", "top", "right", "bottom"].map(|name| (name, Real));
@@ -159,4 +162,11 @@ pub(super) fn columns(package: &Package, extras: Extras) -> Vec<Column> {
         .map(|(name, shape)| (name.into(), shape))
         .chain(more)
         .collect()
+}
+
+/// Finds a cell by comparing names, which is faster than hashing for so few.
+pub fn cell<'a>(cells: &'a Cells, name: &str) -> Option<&'a Value> {
+    cells
+        .iter()
+        .find_map(|(column, value)| (column == name).then_some(value))
 }

@@ -1,7 +1,6 @@
 //! Writes rows as a Parquet file. Lists have the standard three levels, so that every reader takes them as lists.
 
-use super::cells::{Cells, Column, Shape, Type};
-use super::write::cell;
+use super::cells::{Cells, Column, Shape, Type, cell};
 use anyhow::Context;
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, DoubleType, FloatType, Int32Type};
@@ -18,7 +17,7 @@ const GROUP_VALUES: usize = 4_000_000;
 const GROUP_TEXT_BYTES: usize = 64 << 20;
 
 /// The values of one field in a row group, with their definition and repetition levels.
-pub(super) struct ParquetWriter {
+pub struct ParquetWriter {
     column: String,
     /// In a list of records.
     field: Option<&'static str>,
@@ -35,7 +34,7 @@ pub(super) struct ParquetWriter {
 }
 
 impl ParquetWriter {
-    pub(super) fn write(
+    pub fn write(
         file: &mut (dyn Write + Send),
         columns: &[Column],
         rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,

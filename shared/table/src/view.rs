@@ -4,11 +4,10 @@ mod extras;
 mod kept;
 mod released;
 
-pub(super) use extras::object_rows;
+pub use extras::object_rows;
 pub use kept::{Dissent, Finding, KeptAnswer, KeptObject};
 
-use super::cells::{Cells, Extras};
-use super::coco::FULL_MASKS;
+use super::cells::{Cells, Extras, FULL_MASKS};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Answer;
 use imgcalc_shared::package::Package;
@@ -40,11 +39,11 @@ impl View {
     }
 
     /// For a table that holds numbers as float32. Finding the shortest digits of a vector would take longer than decoding its image.
-    pub(super) fn binary(self, is_binary: bool) -> View {
+    pub fn binary(self, is_binary: bool) -> View {
         View { is_binary, ..self }
     }
 
-    pub(super) fn with_extras(self, extras: Extras) -> View {
+    pub fn with_extras(self, extras: Extras) -> View {
         View { extras, ..self }
     }
 
