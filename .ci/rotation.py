@@ -14,6 +14,8 @@ import tomllib
 TURNS = 4
 # A checkout does not say which commits were submitted together, so those of this many hours count as one change.
 CHANGE_HOURS = 4
+# How all code is compiled. Every suite watches this beside its own paths.
+COMPILER_SETTINGS = ".cargo"
 
 
 @dataclass
@@ -65,8 +67,9 @@ def differs_only_in_version(base: str, file: str) -> bool:
 def reason_to_run(suite: Suite, base: str, turn: int) -> str | None:
     if suite.turn == turn:
         return "it is its turn"
-    changed = git("diff", "-z", "--name-only", "--no-renames", base, "--", *suite.paths)
-    untracked = git("ls-files", "-z", "--others", "--exclude-standard", "--", *suite.paths)
+    paths = [COMPILER_SETTINGS, *suite.paths]
+    changed = git("diff", "-z", "--name-only", "--no-renames", base, "--", *paths)
+    untracked = git("ls-files", "-z", "--others", "--exclude-standard", "--", *paths)
     files = (changed + untracked).split("\0")
     return next((f"{file} changed" for file in files if file and not differs_only_in_version(base, file)), None)
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs rustc for cargo in CI, with three savings that cargo's profiles cannot express.
+# Runs rustc for cargo in CI, with three more savings than .cargo/rustc.sh has.
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_imgcalc-host.
 set -eu
 
@@ -43,14 +43,8 @@ if [[ " ${SAFE_CRATES:-} " == *" ${CARGO_PKG_NAME:-none} "* ]]; then
     set -- "$@" -Z ub-checks=no
 fi
 
-# 3. Crates at optimisation level 1 get only the LLVM passes that make their tests fast: values in registers, and small functions
-#    inlined. That takes about half the time to compile. Test programs never need more; the libraries that they link keep their level.
+# 3. Test programs never need more than optimisation level 1. The libraries that they link keep their level.
 if [[ " $* " == *" --test "* ]]; then
     set -- "${@/#opt-level=2/opt-level=1}"
 fi
-if [[ " $* " == *" opt-level=1 "* ]]; then
-    exec "$@" -C no-prepopulate-passes \
-        -C 'passes=function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce' \
-        -C 'llvm-args=-fast-isel -inline-threshold=25 -inlinehint-threshold=75'
-fi
-exec "$@"
+exec "${0%/*}/../.cargo/rustc.sh" "$@"

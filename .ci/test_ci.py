@@ -80,6 +80,11 @@ class Rotation(InFolder):
         (self.folder / "b ü").touch()
         self.assertEqual(self.skipped(), "")
 
+    def test_everything_runs_with_new_settings_of_the_compiler(self) -> None:
+        (self.folder / ".cargo").mkdir()
+        self.commit(11, {".cargo/config.toml": ""})
+        self.assertEqual(self.skipped(), "")
+
     def test_everything_runs_without_a_history(self) -> None:
         (self.folder / ".git/shallow").write_text(self.call("git", "rev-parse", "HEAD").stdout)
         shallow = self.choose()
