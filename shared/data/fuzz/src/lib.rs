@@ -41,7 +41,9 @@ pub fn start(name: &str) {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if panic.location().is_some_and(|place| {
-            place.file().contains("shared/data/") || place.file().contains("shared/store/")
+            ["shared/data/", "shared/store/", "shared/table/"]
+                .iter()
+                .any(|own| place.file().contains(own))
         }) {
             report(panic);
         }
