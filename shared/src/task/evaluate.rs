@@ -95,21 +95,23 @@ impl EvaluateTask {
 impl Bits {
     /// Packs bits.
     pub fn of(bits: &[bool]) -> Bits {
-        let digit = |four: &[bool]| {
-            four.iter()
-                .rev()
-                .fold(0, |digit, &bit| 2 * digit + u32::from(bit))
-        };
-        let digits = bits
-            .chunks(4)
-            .filter_map(|four| char::from_digit(digit(four), 16));
+        let mut digits = vec![0; bits.len().div_ceil(4)];
+        for (at, &bit) in bits.iter().enumerate() {
+            digits[at / 4] |= u32::from(bit) << (at % 4);
+        }
+        let digits = digits.into_iter().filter_map(|digit| char::from_digit(digit, 16));
         Bits(digits.collect())
     }
 
     /// All bits, including those that fill the last digit.
     pub fn iter(&self) -> impl Iterator<Item = bool> {
-        let digits = self.0.chars().map(|digit| digit.to_digit(16).unwrap_or(0));
-        digits.flat_map(|digit| [1, 2, 4, 8].map(|bit| digit & bit != 0))
+        // Planning calls this very often, and its light optimisation makes nested iterators slow.
+        let mut bits = Vec::with_capacity(4 * self.0.len());
+        for digit in self.0.chars() {
+            let digit = digit.to_digit(16).unwrap_or(0);
+            bits.extend_from_slice(&[digit & 1 != 0, digit & 2 != 0, digit & 4 != 0, digit & 8 != 0]);
+        }
+        bits.into_iter()
     }
 
     fn holds(&self, bits: u32) -> bool {

@@ -135,12 +135,12 @@ fn class_sizes(answers: &Answers) -> Option<&[u32]> {
 }
 
 pub(crate) fn right(answers: &Answers) -> impl Iterator<Item = bool> {
-    let bits = if let Answers::Classes { right, sizes } = answers {
-        Some(right.iter().take(sizes.iter().sum::<u32>() as usize))
-    } else {
-        None
-    };
-    bits.into_iter().flatten()
+    let mut bits = Vec::new();
+    if let Answers::Classes { right, sizes } = answers {
+        bits = right.iter().collect();
+        bits.truncate(sizes.iter().sum::<u32>() as usize);
+    }
+    bits.into_iter()
 }
 
 /// The mean cost of an image. If the costs are nested, as the bytes of a format's prefixes are, a step adds only the difference.

@@ -103,11 +103,13 @@ impl Estimator {
             for (step, &at) in order.iter().enumerate() {
                 let (own, weight) = students[at];
                 let (level, is_changed) = own.answers[image];
-                if level > highest && is_changed {
-                    wrong[level] += weight;
-                    wrong[highest] -= weight;
+                if level > highest {
+                    if is_changed {
+                        wrong[level] += weight;
+                        wrong[highest] -= weight;
+                    }
+                    highest = level;
                 }
-                highest = highest.max(level);
                 answered[step][highest] += 1.0 / images as f64;
             }
         }
