@@ -34,7 +34,7 @@ mod verify;
 mod ways_back;
 
 pub use account::Account;
-pub(crate) use history::left_out;
+pub use history::verify_dataset;
 pub use places::{check_apart, resolved};
 pub use receipt::Others;
 pub use recipe::Recipe;

@@ -7,7 +7,10 @@
 
 mod commands;
 mod conversions;
+mod seeds;
 mod turns;
+
+pub(crate) use seeds::seeds;
 
 use crate::Base;
 use crate::dataset::catalogue::former_name;
@@ -237,17 +240,6 @@ fn sequence(mut world: World<'_>, seed: u64) -> (Vec<Verb>, usize) {
         succeeded.map(|(_, _, command, _)| command.verb).collect(),
         checked,
     )
-}
-
-/// The seeds that the environment asks for, by default this many.
-pub(crate) fn seeds(count: u64) -> Range<u64> {
-    let number = |name: &str| {
-        std::env::var(name)
-            .ok()
-            .map(|text| text.parse::<u64>().expect(name))
-    };
-    let from = number("IMGCALC_TEST_SEED").unwrap_or(2);
-    from..from + number("IMGCALC_SIMULATE_SEEDS").unwrap_or(count)
 }
 
 #[test]

@@ -8,10 +8,12 @@ use super::{Request, recipe::Converter};
 use crate::Base;
 use crate::dataset::{self, Snapshot};
 use crate::files::image_file::EXTENSIONS;
+use crate::observer::Observer;
 use crate::pass::State;
 use crate::sources::containers::shards;
 use crate::sources::names::ends_in;
 use crate::sources::scan::CONTAINERS;
+use crate::verify::Verified;
 use anyhow::{Context, ensure};
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::dataset::Manifest;
@@ -212,8 +214,21 @@ fn inferred(name: &str, bytes: u64, done: &Tally, extension: Option<&str>, targe
     receipt
 }
 
+/// Checks a dataset of any origin. If a conversion has made it, the files that this has left out count as skipped.
+pub fn verify_dataset(base: &Base, name: &str, observer: &dyn Observer) -> Result<Verified, Failure> {
+    let mut verified = crate::verify(base, name, observer)?;
+    let first = &verified.parts[0];
+    let manifest = dataset::load_manifest(base, &first.digest)?;
+    verified.skipped += left_out(base, &first.name, &manifest).map_err(|error| {
+        error
+            .downcast()
+            .unwrap_or_else(|error| Failure::application(format!("{error:#}")))
+    })?;
+    Ok(verified)
+}
+
 /// The number of files that a conversion has left out of the dataset with this name and first part.
-pub(crate) fn left_out(base: &Base, name: &String, first: &Manifest) -> anyhow::Result<u64> {
+fn left_out(base: &Base, name: &String, first: &Manifest) -> anyhow::Result<u64> {
     let mut state = State::of_conversion(base.clone(), Some(name));
     if first.images.iter().any(|pixels| pixels.bytes > 0) {
         return Ok(0);

@@ -3,8 +3,8 @@
 //! Whenever a verification passes, every image of the source must have a right result of its own. Such an image must then stay in
 //! the result, unless the test has damaged it.
 
+use super::seeds;
 use super::turns::Turns;
-use super::{FORMATS, seeds};
 use crate::Base;
 use crate::convert::tests::{request, run, tar_of};
 use crate::convert::{Request, verify};
@@ -18,6 +18,7 @@ use std::io::{Cursor, Read};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
+const FORMAT: &str = "1x1-b8-k2-q20";
 const ROUNDS: u64 = 5;
 const SEEDS: u64 = 24;
 
@@ -161,7 +162,7 @@ fn sequence(seed: u64) -> [u64; 2] {
     let has_shards = dice.below(3) == 0;
     let request = &request(
         from.path(),
-        if has_columns { FORMATS[0] } else { "png" },
+        if has_columns { FORMAT } else { "png" },
         "stretch",
         8,
     );

@@ -1,9 +1,9 @@
 //! Lets two actors take turns at their requests to a store, as a seed decides, and kills them there.
 
-use crate::Base;
-use crate::base::Scheduler;
-use crate::base::lease::LEASES;
-use crate::loader::dice::Dice;
+use imgcalc_store::Base;
+use imgcalc_store::base::Scheduler;
+use imgcalc_store::base::lease::LEASES;
+use imgcalc_store::loader::dice::Dice;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::ThreadId;
 

@@ -29,7 +29,7 @@ pub struct Verified {
     pub unknown: Vec<String>,
     pub version: u32,
     pub images: u64,
-    /// Files of the sources that are not in the dataset.
+    /// Files of the sources that are not in the dataset. [`verify`] counts those of imports; a conversion has its own count.
     pub skipped: u64,
     pub parts: Vec<dataset::Part>,
     /// The formats that the user keeps.
@@ -78,12 +78,6 @@ pub(super) fn snapshot(
             unrecorded.push(name);
         }
     }
-    let left_out =
-        crate::convert::left_out(base, &dataset.record.parts[0].name, &parts[0]).map_err(|error| {
-            error
-                .downcast()
-                .unwrap_or_else(|error| Failure::application(format!("{error:#}")))
-        })?;
     let mut verified = Verified {
         name: dataset.name.clone(),
         digest: dataset.digest(),
@@ -97,7 +91,7 @@ pub(super) fn snapshot(
         unknown: Vec::new(),
         version: dataset.version,
         images: dataset::count_images(&parts),
-        skipped: parts.iter().map(|part| part.skipped_count).sum::<u64>() + left_out,
+        skipped: parts.iter().map(|part| part.skipped_count).sum(),
         parts: dataset.record.parts.clone(),
         kept: dataset.record.formats.iter().copied().collect(),
         needs_originals: false,

@@ -28,7 +28,7 @@ fn every_file_is_counted_and_what_is_missing_is_tried_again() {
         assert_eq!(bench.convert().missing[0].name, "b/bad.png");
         assert_eq!(bench.out.objects().unwrap(), before);
         let skipped = || {
-            crate::verify(&bench.out, "d", &())
+            crate::convert::verify_dataset(&bench.out, "d", &())
                 .ok()
                 .map(|found| found.skipped)
         };
