@@ -20,7 +20,7 @@ pub(super) fn in_order<T: Send, E>(
 }
 
 /// Like [`in_order`], with these threads if there are any.
-pub(super) fn in_order_on<T: Send, E>(
+pub fn in_order_on<T: Send, E>(
     threads: Option<&rayon::ThreadPool>,
     count: usize,
     ahead_max: usize,

@@ -2,20 +2,20 @@
 
 pub mod class_names;
 mod coco;
-pub(crate) mod coco_ids;
+pub mod coco_ids;
 mod doubts;
 mod index;
 mod layout;
-pub(crate) mod masks;
+pub mod masks;
 mod numbering;
 mod open;
 pub mod prompts;
-pub(crate) mod run_lengths;
+pub mod run_lengths;
 mod samples;
-pub(crate) mod table;
+pub mod table;
 mod unlabelled;
 mod weigh;
 
-pub(crate) use coco::moved;
-pub(crate) use open::{open_scan, open_shard, open_source};
+pub use coco::moved;
+pub use open::{open_scan, open_shard, open_source};
 pub use table::{Form, FormRow};

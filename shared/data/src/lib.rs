@@ -19,14 +19,14 @@
 
 pub mod convert;
 pub mod import;
-mod in_order;
-mod labels;
+pub mod in_order;
+pub mod labels;
 pub mod memory;
 pub mod pass;
 pub mod predict;
 #[cfg(test)]
 mod sequences;
-mod sources;
+pub mod sources;
 mod upkeep;
 
 use imgcalc_store::{base, observer};

@@ -1,18 +1,18 @@
 //! Lists and reads the files of a source: folders, object stores, archives, Parquet and IDX files.
 
-pub(crate) mod blob;
-pub(crate) mod budget;
+pub mod blob;
+pub mod budget;
 pub(crate) mod cells;
-pub(crate) mod classes;
-pub(crate) mod containers;
-pub(crate) mod idx;
+pub mod classes;
+pub mod containers;
+pub mod idx;
 pub(crate) mod loaded;
-pub(crate) mod names;
-pub(crate) mod note;
-pub(crate) mod options;
-pub(crate) mod scan;
-pub(crate) mod source;
+pub mod names;
+pub mod note;
+pub mod options;
+pub mod scan;
+pub mod source;
 pub(crate) mod spellings;
 pub(crate) mod split;
-pub(crate) mod text;
+pub mod text;
 pub(crate) mod unread;

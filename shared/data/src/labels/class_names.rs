@@ -23,7 +23,7 @@ const NAME_HEADINGS: &str =
     "displayname classname labelname categoryname name names class classes label labels category";
 const NUMBER_HEADINGS: &str = "index idx classindex labelindex output classid labelid categoryid id";
 /// Maximum number of titles and comments above the headings.
-pub(crate) const TITLE_ROWS_MAX: usize = 10;
+pub const TITLE_ROWS_MAX: usize = 10;
 
 /// What a file of names means depends on the kind of model. At least one of the two readings exists.
 #[derive(Debug, Default, PartialEq)]

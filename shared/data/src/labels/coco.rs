@@ -4,7 +4,7 @@
 mod boxes;
 mod fields;
 mod files;
-pub(crate) mod moved;
+pub mod moved;
 mod others;
 mod per_image;
 pub(super) mod rows;

@@ -20,8 +20,8 @@ use std::path::Path;
 const FILE_BYTES_MAX: u64 = 2 << 30;
 
 #[derive(Deserialize)]
-pub(crate) struct Annotations {
-    pub(crate) images: Vec<Image>,
+pub struct Annotations {
+    pub images: Vec<Image>,
     categories: Vec<Category>,
     /// The file of a test set has none.
     #[serde(default)]
@@ -29,16 +29,16 @@ pub(crate) struct Annotations {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Image {
-    pub(crate) id: Value,
+pub struct Image {
+    pub id: Value,
     file_name: Option<String>,
     /// LVIS has this instead of a file name.
     coco_url: Option<String>,
     filename: Option<String>,
     #[serde(default)]
-    pub(crate) width: Value,
+    pub width: Value,
     #[serde(default)]
-    pub(crate) height: Value,
+    pub height: Value,
 }
 
 #[derive(Deserialize)]
@@ -55,7 +55,7 @@ struct Annotation {
 
 /// The files of a source that can matter to [`Annotations::images_of`], so that not all names need to be in memory.
 #[derive(Default)]
-pub(crate) struct RelevantFiles {
+pub struct RelevantFiles {
     /// The file names in the annotations, folded and without leading zeros.
     wanted_names: HashSet<String>,
     /// The folders in the annotations that no kept file is in. It matters whether the source has them.
@@ -64,7 +64,7 @@ pub(crate) struct RelevantFiles {
 }
 
 impl RelevantFiles {
-    pub(crate) fn new(annotations: &Annotations) -> RelevantFiles {
+    pub fn new(annotations: &Annotations) -> RelevantFiles {
         let mut files = RelevantFiles::default();
         for image in &annotations.images {
             let plain = folded(&imgcalc_program::printable(
@@ -82,7 +82,7 @@ impl RelevantFiles {
         files
     }
 
-    pub(crate) fn offer(&mut self, name: &str) {
+    pub fn offer(&mut self, name: &str) {
         let path = folded(name);
         let mut is_relevant = [last(&path), without_extension(last(&path))]
             .iter()
@@ -97,7 +97,7 @@ impl RelevantFiles {
     }
 
     /// Sorted by name.
-    pub(crate) fn into_entries(self) -> Vec<Entry> {
+    pub fn into_entries(self) -> Vec<Entry> {
         let entry = |name| {
             Entry::new(
                 name,
@@ -114,7 +114,7 @@ impl RelevantFiles {
 
 impl Image {
     /// Whether both it and this file name a folder, and not the same.
-    pub(crate) fn has_other_folder(&self, file: &str) -> bool {
+    pub fn has_other_folder(&self, file: &str) -> bool {
         let [stated, found] = [self.name(), file].map(|name| name.rsplit(['/', '\\']).nth(1));
         stated.zip(found).is_some_and(|(stated, found)| stated != found)
     }
@@ -137,7 +137,7 @@ impl Category {
 }
 
 impl Annotations {
-    pub(crate) fn without_classes(images: Vec<Image>) -> Annotations {
+    pub fn without_classes(images: Vec<Image>) -> Annotations {
         Annotations {
             images,
             categories: Vec::new(),
@@ -145,7 +145,7 @@ impl Annotations {
         }
     }
 
-    pub(crate) fn read(path: &Path) -> anyhow::Result<Annotations> {
+    pub fn read(path: &Path) -> anyhow::Result<Annotations> {
         let (text, _) = text::decoded("it", local_files::read(path, FILE_BYTES_MAX)?)?;
         serde_json::from_str(&without_nan(&text))
             .context("it must be a JSON file in COCO format, with `images` and `categories`")
@@ -153,7 +153,7 @@ impl Annotations {
 
     /// The annotated images by the names of their `files`, which are sorted. `source` is the path of the source, and `folder` that of the
     /// annotations within it.
-    pub(crate) fn images_of(
+    pub fn images_of(
         &self,
         files: &[Entry],
         source: &str,
@@ -191,7 +191,7 @@ impl Annotations {
     }
 
     /// The id for each of a model's classes, if it has one.
-    pub(crate) fn ids_of(&self, classes: &[String]) -> anyhow::Result<Vec<Option<Value>>> {
+    pub fn ids_of(&self, classes: &[String]) -> anyhow::Result<Vec<Option<Value>>> {
         let first = classes.first().context(
             "classes are matched by name, but the model has no names; add --model-classes, which also takes this file if the model was trained on it",
         )?;

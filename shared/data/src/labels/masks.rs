@@ -27,14 +27,14 @@ const LARGEST: usize = 64;
 const NAMESAKES_MAX: usize = 256;
 
 /// What an import says about the folders, and about the other files, that it leaves out.
-pub(crate) const WARNINGS: [&str; 2] = [
+pub const WARNINGS: [&str; 2] = [
     "folders that look like masks or annotations and are left out; --class-level keeps them",
     "files that look like masks or depth maps and are left out; --class-level or --file-column keeps them",
 ];
 
 /// How sure it is that a file is a mask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Evidence {
+pub enum Evidence {
     None,
     /// Its folder might also be a class.
     Likely,
@@ -74,11 +74,11 @@ fn is_hint(word: &str) -> bool {
 }
 
 /// The number of words in a path that hint at masks.
-pub(crate) fn hints(path: &str) -> usize {
+pub fn hints(path: &str) -> usize {
     words(path).iter().filter(|word| is_hint(word)).count()
 }
 
-pub(crate) fn is_no_photograph(image: &Entry) -> bool {
+pub fn is_no_photograph(image: &Entry) -> bool {
     look(image).0 != Look::Colour
 }
 
@@ -135,7 +135,7 @@ fn families(images: &[Entry]) -> BTreeMap<Family, Vec<usize>> {
 }
 
 /// The evidence for each image. Files are read only if they could reach `least`.
-pub(crate) fn find(images: &[Entry], choice: &Labels, least: Evidence) -> Vec<Evidence> {
+pub fn find(images: &[Entry], choice: &Labels, least: Evidence) -> Vec<Evidence> {
     let folders = BTreeSet::from_iter(images.iter().map(|image| folder_of(image.path())));
     let named = doubts::mask_folders(folders.into_iter().filter(|_| choice.class_level.is_none()));
     let by_folder = |image: &Entry| {

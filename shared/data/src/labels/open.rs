@@ -18,17 +18,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The samples of one shard, which has been opened.
-pub(crate) fn open_shard(
-    scan: Scan,
-    rows: Vec<(Entry, usize, Rows)>,
-    options: &Options,
-) -> anyhow::Result<Source> {
+pub fn open_shard(scan: Scan, rows: Vec<(Entry, usize, Rows)>, options: &Options) -> anyhow::Result<Source> {
     let mut findings = Findings::default();
     samples::open(scan, rows, options, &mut findings).map_err(|error| findings.explain(error))
 }
 
 /// `base` is the folder of the base, if it has one. A dry run does not keep all images of compressed containers.
-pub(crate) fn open_source(
+pub fn open_source(
     options: &Options,
     base: Option<PathBuf>,
     is_dry: bool,
@@ -84,7 +80,7 @@ fn open(
 type Witness<'a> = dyn FnMut(&Scan, &[(Entry, usize, Rows)]) + 'a;
 
 /// The samples of a source that has been listed.
-pub(crate) fn open_scan(
+pub fn open_scan(
     mut scan: Scan,
     options: &Options,
     spool: Spool,

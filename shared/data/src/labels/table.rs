@@ -5,7 +5,7 @@
 //! ```
 
 mod columns;
-pub(crate) mod delimited;
+pub mod delimited;
 mod form;
 mod json;
 mod link;

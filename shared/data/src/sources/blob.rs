@@ -19,14 +19,14 @@ const STORE_BLOCK: u64 = 8 << 20;
 
 /// The bytes of one file.
 #[derive(Clone)]
-pub(crate) struct Blob {
-    pub(crate) place: Place,
+pub struct Blob {
+    pub place: Place,
     /// Its length once it is unpacked.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
 }
 
 #[derive(Clone)]
-pub(crate) enum Place {
+pub enum Place {
     /// Opened for each read, because a source may have more shards than a process may have open files.
     File(PathBuf),
     Object(Arc<Store>, String),
@@ -44,7 +44,7 @@ pub(crate) enum Place {
 }
 
 /// A file with its own way of fetching bytes.
-pub(crate) trait Pieces: Send + Sync {
+pub trait Pieces: Send + Sync {
     /// At least one byte from the start of a range, which is inside the file and not empty. They may end before or after it.
     fn piece(&self, range: Range<u64>) -> io::Result<Bytes>;
 
@@ -53,14 +53,14 @@ pub(crate) trait Pieces: Send + Sync {
 }
 
 /// An object store that holds a source.
-pub(crate) struct Store {
-    pub(crate) base: Base,
+pub struct Store {
+    pub base: Base,
     /// The first read that failed. It ends the import, because an outage must not leave images out.
-    pub(crate) outage: OnceLock<Failure>,
+    pub outage: OnceLock<Failure>,
 }
 
 impl Blob {
-    pub(crate) fn of(bytes: Vec<u8>) -> Blob {
+    pub fn of(bytes: Vec<u8>) -> Blob {
         Blob {
             bytes: bytes.len() as u64,
             place: Place::Memory(bytes.into()),
@@ -68,7 +68,7 @@ impl Blob {
     }
 
     /// `None` unless it is a whole file on this machine.
-    pub(crate) fn metadata(&self) -> Option<std::fs::Metadata> {
+    pub fn metadata(&self) -> Option<std::fs::Metadata> {
         let Place::File(path) = &self.place else {
             return None;
         };
@@ -76,7 +76,7 @@ impl Blob {
     }
 
     /// Reads all of it, or says why it cannot be used.
-    pub(crate) fn read(&self, bytes_max: u64) -> Result<Vec<u8>, String> {
+    pub fn read(&self, bytes_max: u64) -> Result<Vec<u8>, String> {
         let bytes = self.bytes;
         check_length(bytes, bytes_max)?;
         let read = || -> io::Result<Vec<u8>> {
@@ -91,7 +91,7 @@ impl Blob {
     }
 
     /// Reads a range, which must be inside.
-    pub(crate) fn part(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
+    pub fn part(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
         if range.start > range.end || range.end > self.bytes {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it is truncated"));
         }
@@ -150,7 +150,7 @@ impl Blob {
     }
 
     /// Reads from start to end. A checksum is verified at the end.
-    pub(crate) fn stream(&self) -> Box<dyn Read + Send> {
+    pub fn stream(&self) -> Box<dyn Read + Send> {
         let checked = |inner: Box<dyn Read + Send>, stated: u32| {
             let inner = CrcReader::new(inner.take(self.bytes));
             Box::new(Checked { inner, stated })
@@ -167,7 +167,7 @@ impl Blob {
     }
 
     /// Reads at any position. That is slow if the bytes are compressed.
-    pub(crate) fn reader(&self) -> Reader {
+    pub fn reader(&self) -> Reader {
         Reader {
             blob: self.clone(),
             block: if self.is_remote() { STORE_BLOCK } else { DISK_BLOCK },
@@ -193,13 +193,13 @@ impl Blob {
     }
 
     /// The first bytes, which tell its kind.
-    pub(crate) fn start(&self, bytes: u64) -> io::Result<Vec<u8>> {
+    pub fn start(&self, bytes: u64) -> io::Result<Vec<u8>> {
         self.part(0..bytes.min(self.bytes))
     }
 }
 
 /// Says why a file of this length cannot be used.
-pub(crate) fn check_length(bytes: u64, bytes_max: u64) -> Result<(), String> {
+pub fn check_length(bytes: u64, bytes_max: u64) -> Result<(), String> {
     if bytes > bytes_max {
         return Err(format!(
             "it has {bytes} bytes, but at most {bytes_max} are allowed"
@@ -209,13 +209,13 @@ pub(crate) fn check_length(bytes: u64, bytes_max: u64) -> Result<(), String> {
 }
 
 impl Store {
-    pub(crate) fn new(base: Base) -> Arc<Store> {
+    pub fn new(base: Base) -> Arc<Store> {
         let outage = OnceLock::new();
         Arc::new(Store { base, outage })
     }
 
     /// Fails if a read has failed.
-    pub(crate) fn check(&self) -> anyhow::Result<()> {
+    pub fn check(&self) -> anyhow::Result<()> {
         self.outage
             .get()
             .map_or(Ok(()), |failure| Err(failure.clone().into()))
@@ -247,7 +247,7 @@ impl Read for Checked {
 }
 
 /// Reads a blob in blocks. It keeps two, because the reader of a zip file jumps between its directory and its members.
-pub(crate) struct Reader {
+pub struct Reader {
     blob: Blob,
     block: u64,
     position: u64,

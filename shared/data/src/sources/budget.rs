@@ -19,7 +19,7 @@ pub(crate) const ROW_BYTES: u64 = 160;
 pub(crate) const CELL_BYTES: u64 = 8;
 
 #[derive(Default)]
-pub(crate) struct Budget {
+pub struct Budget {
     source_bytes: u64,
     memory: AtomicU64,
     unpacked: AtomicU64,
@@ -28,7 +28,7 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    pub(crate) fn new(source_bytes: u64) -> Budget {
+    pub fn new(source_bytes: u64) -> Budget {
         Budget {
             source_bytes,
             ..Budget::default()
@@ -78,7 +78,7 @@ impl Budget {
     }
 
     /// For bytes that are unpacked, whether or not they go to a temporary file.
-    pub(crate) fn take_unpacked(&self, name: &str, bytes: u64) -> anyhow::Result<()> {
+    pub fn take_unpacked(&self, name: &str, bytes: u64) -> anyhow::Result<()> {
         let limit = self
             .source_bytes
             .saturating_mul(UNPACKED_GROWTH)

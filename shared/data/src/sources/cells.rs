@@ -24,10 +24,10 @@ pub(crate) const FILES: [&str; 14] = [
 
 /// The text in a table.
 #[derive(Default)]
-pub(crate) struct Cells {
+pub struct Cells {
     /// Empty if the table has none.
     pub(crate) headings: Vec<String>,
-    pub(crate) rows: Vec<StringRecord>,
+    pub rows: Vec<StringRecord>,
     /// For each column, the names that the file gives to its numbers.
     pub(crate) class_names: Vec<Option<Vec<String>>>,
     /// The column with the names of the images.

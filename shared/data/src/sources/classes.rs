@@ -8,7 +8,7 @@ use std::collections::HashSet;
 const CLASS_BYTES_MAX: usize = 1024;
 
 /// Refuses a class name that is too long. Readers of a dataset accept any length.
-pub(crate) fn check_class(name: &str) -> anyhow::Result<()> {
+pub fn check_class(name: &str) -> anyhow::Result<()> {
     ensure!(
         name.len() <= CLASS_BYTES_MAX,
         "the class name {:?}… has {} bytes, but at most {CLASS_BYTES_MAX} are allowed; use a shorter one",

@@ -6,14 +6,15 @@
 
 mod parquet;
 mod read_ahead;
-pub(crate) mod shards;
+pub mod shards;
 mod spool;
-pub(crate) mod stream;
+pub mod stream;
 mod tar;
 mod zip;
 
-pub(crate) use self::parquet::{BoxColumns, Rows, each_file, headings, is_plain_table, table_of};
-pub(crate) use spool::Spool;
+pub(crate) use self::parquet::{BoxColumns, headings, table_of};
+pub use self::parquet::{Rows, each_file, is_plain_table};
+pub use spool::Spool;
 
 use super::blob::{Blob, Place};
 use super::budget::{Budget, FILE_BYTES};
@@ -128,7 +129,7 @@ impl Room<'_> {
 
 /// Replaces the containers of a scan with what they hold. Returns the rows of the Parquet files, each with the position of
 /// its first image in the scan.
-pub(crate) fn open(
+pub fn open(
     scan: &mut Scan,
     spool: &Spool,
     options: &Options,

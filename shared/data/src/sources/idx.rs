@@ -43,7 +43,7 @@ struct Images {
 }
 
 /// The files that [`open`] reads.
-pub(crate) fn paths(options: &Options) -> anyhow::Result<Vec<PathBuf>> {
+pub fn paths(options: &Options) -> anyhow::Result<Vec<PathBuf>> {
     let folder = find_folder(&options.source)?.context("it holds no IDX files")?;
     let files = Files::of(&folder, options.prefix.as_deref())?;
     Ok(files
@@ -110,7 +110,7 @@ pub(crate) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
 
 /// The folder with the IDX files: the source itself, or the folder `raw` that torchvision makes in it or one
 /// level below.
-pub(crate) fn find_folder(source: &Path) -> anyhow::Result<Option<PathBuf>> {
+pub fn find_folder(source: &Path) -> anyhow::Result<Option<PathBuf>> {
     let holds = |folder: &PathBuf| {
         folder.is_dir() && reach::check(folder).is_ok() && files::has_training_images(folder).unwrap_or(false)
     };

@@ -13,8 +13,8 @@ const LEVELS_MIN: u8 = 16;
 /// Proportions that differ from the dataset's by this factor are noted.
 const DISTORTION_MIN: f64 = 1.5;
 
-pub(crate) struct Loaded {
-    pub(crate) image: Image,
+pub struct Loaded {
+    pub image: Image,
     pub(crate) remarks: Vec<Remark>,
     /// Size of the upright image in its source.
     pub(crate) source_size: Size,

@@ -10,17 +10,17 @@ const FILLERS: [&str; 10] = [
 ];
 
 /// The folder part of a path; empty for a file at the top.
-pub(crate) fn folder_of(path: &str) -> &str {
+pub fn folder_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
-pub(crate) fn last(path: &str) -> &str {
+pub fn last(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
 /// What an image is recognised by in a dataset. The name of a row of Parquet ends at its number, because not every dataset has
 /// recorded the file name that follows.
-pub(crate) fn identity(path: &str) -> &str {
+pub fn identity(path: &str) -> &str {
     match last(path)
         .strip_prefix("row ")
         .and_then(|rest| rest.split_once(' '))
@@ -36,11 +36,11 @@ pub(crate) fn components(path: &str) -> Vec<&str> {
         .collect()
 }
 
-pub(crate) fn joined<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
+pub fn joined<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
     Vec::from_iter(parts.into_iter().flat_map(components)).join("/")
 }
 
-pub(crate) fn without_extension(path: &str) -> &str {
+pub fn without_extension(path: &str) -> &str {
     match path.rsplit_once('.') {
         Some((stem, extension)) if !last(stem).is_empty() && !extension.contains('/') => stem,
         _ => path,
@@ -48,7 +48,7 @@ pub(crate) fn without_extension(path: &str) -> &str {
 }
 
 /// Whether a name ends in a dot and one of these lower-case extensions, ignoring case.
-pub(crate) fn ends_in(name: &str, extensions: &[&str]) -> bool {
+pub fn ends_in(name: &str, extensions: &[&str]) -> bool {
     extensions.iter().any(|extension| {
         let start = name.len().checked_sub(extension.len() + 1);
         let end = start.and_then(|start| name.get(start..)?.strip_prefix('.'));
@@ -57,7 +57,7 @@ pub(crate) fn ends_in(name: &str, extensions: &[&str]) -> bool {
 }
 
 /// The words and numbers of a name, in lower case: `trainLabels_2` has `train`, `labels` and `2`.
-pub(crate) fn words(name: &str) -> Vec<String> {
+pub fn words(name: &str) -> Vec<String> {
     let (mut words, mut before) = (Vec::<String>::new(), ' ');
     for letter in name.chars() {
         if letter.is_alphanumeric() {
@@ -75,19 +75,19 @@ pub(crate) fn words(name: &str) -> Vec<String> {
 }
 
 /// A heading or a name without case and punctuation: `File name` and `file_name` are both `filename`.
-pub(crate) fn plain(name: &str) -> String {
+pub fn plain(name: &str) -> String {
     words(&composed(name)).concat()
 }
 
 /// Whether a file is a README or a licence.
-pub(crate) fn is_prose(path: &str) -> bool {
+pub fn is_prose(path: &str) -> bool {
     let name = plain(last(path));
     ["readme", "license", "licence"]
         .iter()
         .any(|word| name.starts_with(word))
 }
 
-pub(crate) fn is_number(text: &str) -> bool {
+pub fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
@@ -143,7 +143,7 @@ pub(crate) fn look_alikes(names: &[String]) -> Vec<&String> {
 }
 
 /// A form of a name for comparisons that ignore case and Unicode normalisation.
-pub(crate) fn folded(name: &str) -> String {
+pub fn folded(name: &str) -> String {
     if name.is_ascii() {
         return name.to_ascii_lowercase();
     }
@@ -154,7 +154,7 @@ pub(crate) fn folded(name: &str) -> String {
 
 /// Classes in the order of their labels: by name, or by number if all names are numbers. That way,
 /// `10` comes after `9`, and folders named after labels keep those labels.
-pub(crate) fn in_order(classes: BTreeSet<&str>) -> Vec<&str> {
+pub fn in_order(classes: BTreeSet<&str>) -> Vec<&str> {
     let mut classes = Vec::from_iter(classes);
     if classes.iter().all(|name| is_number(name)) {
         // Compared by length first, so that numbers of any size are in the right order.

@@ -13,19 +13,19 @@ const LISTED_MAX: usize = 12;
 
 /// Notes in the order in which they first applied.
 #[derive(Clone, Default)]
-pub(crate) struct Notes(pub(crate) Vec<Note>);
+pub struct Notes(pub Vec<Note>);
 
 /// How a source was understood.
 #[derive(Clone, Default)]
-pub(crate) struct Findings {
+pub struct Findings {
     pub(crate) notes: Notes,
     /// Reasons to doubt that the dataset is what the user meant. Each says what would decide.
-    pub(crate) warnings: Notes,
+    pub warnings: Notes,
 }
 
 impl Notes {
     /// Counts a case. Only the first few are kept, because a file may cause millions.
-    pub(crate) fn add(&mut self, what: &str, case: impl ToString) {
+    pub fn add(&mut self, what: &str, case: impl ToString) {
         let known = self.0.iter().position(|note| note.what == what);
         let at = known.unwrap_or_else(|| {
             let (what, count, examples) = (what.into(), 0, Vec::new());
@@ -43,7 +43,7 @@ impl Notes {
         }
     }
 
-    pub(crate) fn add_all<T: ToString>(&mut self, what: &str, cases: impl IntoIterator<Item = T>) {
+    pub fn add_all<T: ToString>(&mut self, what: &str, cases: impl IntoIterator<Item = T>) {
         cases.into_iter().for_each(|case| self.add(what, case));
     }
 
@@ -73,7 +73,7 @@ impl Findings {
 }
 
 /// A note on these cases, unless there are none.
-pub(crate) fn note<T: ToString>(what: &str, cases: impl IntoIterator<Item = T>) -> Option<Note> {
+pub fn note<T: ToString>(what: &str, cases: impl IntoIterator<Item = T>) -> Option<Note> {
     let mut notes = Notes::default();
     notes.add_all(what, cases);
     notes.0.pop()
@@ -87,7 +87,7 @@ pub(crate) fn shown(text: &str) -> String {
 }
 
 /// The first few items, separated by commas.
-pub(crate) fn listed<T: AsRef<str>>(items: impl IntoIterator<Item = T>) -> String {
+pub fn listed<T: AsRef<str>>(items: impl IntoIterator<Item = T>) -> String {
     let mut items = items.into_iter();
     let mut first = Vec::from_iter(items.by_ref().take(LISTED_MAX).map(|item| shown(item.as_ref())));
     first.extend(items.next().map(|_| "…".to_string()));

@@ -115,7 +115,7 @@ impl Labels {
             .map(String::as_str)
     }
 
-    pub(crate) fn names_a_table(&self) -> bool {
+    pub fn names_a_table(&self) -> bool {
         !self.files.is_empty() || self.columns().next().is_some() || self.file_column.is_some()
     }
 }

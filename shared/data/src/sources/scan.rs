@@ -1,8 +1,8 @@
 //! Lists the files of a source, and sorts them by kind. Links are followed, and hidden files are ignored.
 
-pub(crate) mod disk;
-pub(crate) mod stamp;
-pub(crate) mod store;
+pub mod disk;
+pub mod stamp;
+pub mod store;
 
 use super::blob::{Blob, Place, Store};
 use super::budget::Budget;
@@ -17,14 +17,14 @@ use imgcalc_shared::format::Size;
 use std::path::Path;
 use std::sync::Arc;
 
-pub(crate) use disk::changed;
-pub(crate) use store::NoObjects;
+pub use disk::changed;
+pub use store::NoObjects;
 
 /// Maximum number of files in a source, including the members and rows of its containers.
 pub(crate) const FILES_MAX: usize = 50_000_000;
 
 /// Extensions of the files that hold other files.
-pub(crate) const CONTAINERS: [&str; 8] = ["zip", "tar", "tgz", "tar.gz", "tar.zst", "tzst", "parquet", "pq"];
+pub const CONTAINERS: [&str; 8] = ["zip", "tar", "tgz", "tar.gz", "tar.zst", "tzst", "parquet", "pq"];
 
 /// Extensions of the files that may hold labels.
 pub(crate) const TEXTS: [&str; 14] = [
@@ -72,21 +72,21 @@ const BINS: [&str; 19] = [
 ];
 
 /// What a conversion puts in the name of a result that another has replaced, and the name of its table of times and places.
-pub(crate) const REPLACED: &str = ".replaced-";
-pub(crate) const CAPTURES: &str = "imgcalc-captures.ndjson";
+pub const REPLACED: &str = ".replaced-";
+pub const CAPTURES: &str = "imgcalc-captures.ndjson";
 
 /// The extension of the files that `imgcalc encode` writes. They get answers, but are not imported.
-pub(crate) const ENCODED: [&str; 1] = ["ic"];
+pub const ENCODED: [&str; 1] = ["ic"];
 
 /// Number of bytes at the start of a file that tell whether it is an image.
-pub(crate) const SIGNATURE_BYTES: u64 = 32;
+pub const SIGNATURE_BYTES: u64 = 32;
 
 /// Reasons for which a file is skipped.
-pub(crate) const EMPTY: &str = "it is empty";
-pub(crate) const SAME_NAME: &str = "another file has the same name; rename one";
+pub const EMPTY: &str = "it is empty";
+pub const SAME_NAME: &str = "another file has the same name; rename one";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileKind {
+pub enum FileKind {
     /// It is named like an image or starts like one. If it is unusable, the decoder reports why.
     Image,
     EmptyImage,
@@ -97,49 +97,49 @@ pub(crate) enum FileKind {
 
 /// A file of a source, or of one of its containers.
 #[derive(Clone)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// Its path below the source, which may lead through a container.
-    pub(crate) name: String,
+    pub name: String,
     /// Its path if all containers were unpacked, where that differs.
-    pub(crate) unpacked: Option<String>,
+    pub unpacked: Option<String>,
     /// The split that the name of its container stands for.
-    pub(crate) part: Option<Part>,
-    pub(crate) blob: Blob,
+    pub part: Option<Part>,
+    pub blob: Blob,
     /// Differs after the file has been changed.
-    pub(crate) changed: i128,
+    pub changed: i128,
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Scan {
+pub struct Scan {
     /// Files that may be images, folder by folder.
-    pub(crate) images: Vec<Entry>,
+    pub images: Vec<Entry>,
     /// Files that may hold labels.
-    pub(crate) texts: Vec<Entry>,
+    pub texts: Vec<Entry>,
     /// Zip, tar and Parquet files that have not been opened.
-    pub(crate) containers: Vec<Entry>,
+    pub containers: Vec<Entry>,
     /// Paths of all other files.
-    pub(crate) others: Vec<String>,
-    pub(crate) other_files: Vec<Entry>,
+    pub others: Vec<String>,
+    pub other_files: Vec<Entry>,
     /// Names of the topmost folders without images.
-    pub(crate) empty: Vec<String>,
+    pub empty: Vec<String>,
     /// Files and links that cannot be used, with the reasons.
-    pub(crate) skipped: Vec<Skipped>,
+    pub skipped: Vec<Skipped>,
     /// The hidden files, if they were asked for. No import reads them.
-    pub(crate) hidden: Option<Vec<Entry>>,
+    pub hidden: Option<Vec<Entry>>,
     /// With those, the names of what [`is_residue`] holds for.
-    pub(crate) residue: Vec<String>,
+    pub residue: Vec<String>,
     /// Names that contain backslashes.
-    pub(crate) backslashes: Vec<String>,
+    pub backslashes: Vec<String>,
     /// The paths of the links on this machine that were followed.
-    pub(crate) links: Vec<std::path::PathBuf>,
+    pub links: Vec<std::path::PathBuf>,
     /// Whether the source is one file, whose name then says nothing about its contents.
-    pub(crate) is_file: bool,
-    pub(crate) store: Option<Arc<Store>>,
-    pub(crate) budget: Arc<Budget>,
+    pub is_file: bool,
+    pub store: Option<Arc<Store>>,
+    pub budget: Arc<Budget>,
 }
 
 impl Entry {
-    pub(crate) fn new(name: String, blob: Blob, changed: i128) -> Entry {
+    pub fn new(name: String, blob: Blob, changed: i128) -> Entry {
         Entry {
             name,
             unpacked: None,
@@ -149,17 +149,17 @@ impl Entry {
         }
     }
 
-    pub(crate) fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         self.unpacked.as_ref().unwrap_or(&self.name)
     }
 
-    pub(crate) fn kind(&self) -> FileKind {
+    pub fn kind(&self) -> FileKind {
         let start = || self.blob.start(SIGNATURE_BYTES).ok();
         FileKind::of(&self.name, self.blob.bytes, self.blob.is_remote(), start)
     }
 
     /// The size of its upright picture, from as few bytes as possible.
-    pub(crate) fn image_size(&self) -> Option<Size> {
+    pub fn image_size(&self) -> Option<Size> {
         let start = self.blob.start(1 << 17).ok()?;
         let is_enough = start.starts_with(b"\xff\xd8") || start.starts_with(b"\x89PNG");
         let size = is_enough.then(|| Metadata::of(&start).size()).flatten();
@@ -169,12 +169,12 @@ impl Entry {
 
 impl Scan {
     /// Lists a folder, a file, or a place in an object store. Bases are passed over, and so is the folder `written`.
-    pub(crate) fn of(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+    pub fn of(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
         Scan::default().list(source, written)
     }
 
     /// Like [`Scan::of`], but nothing is passed over without being named.
-    pub(crate) fn with_hidden(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+    pub fn with_hidden(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
         let empty = Scan {
             hidden: Some(Vec::new()),
             ..Scan::default()
@@ -190,7 +190,7 @@ impl Scan {
     }
 
     /// A file on this machine, under the name that it has among `known` if it is one of them.
-    pub(crate) fn file(path: &Path, known: &[Entry]) -> Option<Entry> {
+    pub fn file(path: &Path, known: &[Entry]) -> Option<Entry> {
         crate::base::reach::check(path).ok()?;
         let (metadata, whole) = (std::fs::metadata(path).ok()?, path.canonicalize().ok()?);
         let is_it = |entry: &&Entry| matches!(&entry.blob.place, Place::File(own) if own.canonicalize().is_ok_and(|own| own == whole));
@@ -201,7 +201,7 @@ impl Scan {
         known.iter().find(is_it).cloned().or(outside)
     }
 
-    pub(crate) fn add(&mut self, entry: Entry) -> anyhow::Result<()> {
+    pub fn add(&mut self, entry: Entry) -> anyhow::Result<()> {
         ensure!(
             self.images.len() + self.texts.len() + self.others.len() + self.skipped.len() < FILES_MAX,
             "it holds more than {FILES_MAX} files; import a part of it"
@@ -238,13 +238,13 @@ impl Scan {
     }
 
     /// Sets the budget by the size of the containers alone.
-    pub(crate) fn allow_for_containers(&mut self) {
+    pub fn allow_for_containers(&mut self) {
         self.budget = Arc::new(Budget::new(
             self.containers.iter().map(|file| file.blob.bytes).sum(),
         ));
     }
 
-    pub(crate) fn skip(&mut self, name: String, reason: impl Into<String>) {
+    pub fn skip(&mut self, name: String, reason: impl Into<String>) {
         let reason = reason.into();
         self.skipped.push(Skipped { name, reason });
     }
@@ -265,7 +265,7 @@ impl Scan {
 }
 
 /// Whether a component of a path is hidden, or was left by an operating system.
-pub(crate) fn is_clutter(name: &str) -> bool {
+pub fn is_clutter(name: &str) -> bool {
     let is_replaced = name
         .rsplit_once(REPLACED)
         .is_some_and(|(_, sum)| sum.len() == 16 && u64::from_str_radix(sum, 16).is_ok());
@@ -273,27 +273,27 @@ pub(crate) fn is_clutter(name: &str) -> bool {
 }
 
 /// Whether it is certainly no part of a dataset: the thumbnails, caches and records of other programs, and of a conversion.
-pub(crate) fn is_residue(name: &str) -> bool {
+pub fn is_residue(name: &str) -> bool {
     ["._", ".imgcalc."].iter().any(|start| name.starts_with(start))
         || CLUTTER.iter().any(|clutter| clutter.eq_ignore_ascii_case(name))
         || is_bin(name)
 }
 
 /// Whether a folder of this name holds copies of images: deleted ones, snapshots or thumbnails.
-pub(crate) fn is_bin(name: &str) -> bool {
+pub fn is_bin(name: &str) -> bool {
     [".Trash", "@GMT-"].iter().any(|start| name.starts_with(start))
         || BINS.iter().any(|bin| bin.eq_ignore_ascii_case(name))
 }
 
 /// The start of a path, with its slash, if the first hidden folder on the way is a bin.
-pub(crate) fn bin_above(path: &str) -> Option<&str> {
+pub fn bin_above(path: &str) -> Option<&str> {
     let mut folders = path.match_indices('/').map(|(slash, _)| &path[..slash]);
     let hidden = folders.find(|folder| is_clutter(last(folder)))?;
     is_bin(last(hidden)).then(|| &path[..=hidden.len()])
 }
 
 /// The URL of a source that is in a store.
-pub(crate) fn url_of(source: &Path) -> Option<&str> {
+pub fn url_of(source: &Path) -> Option<&str> {
     source
         .to_str()
         .filter(|text| text.contains("://") && !source.exists())
@@ -301,7 +301,7 @@ pub(crate) fn url_of(source: &Path) -> Option<&str> {
 
 /// The name of a file with this path. A backslash in its last component separates folders: Windows creates archives
 /// that way, and some programs then unpack `cat\1.jpg` as a single file name.
-pub(crate) fn name_of(path: &[u8]) -> String {
+pub fn name_of(path: &[u8]) -> String {
     let (folder, file) = split_path(path);
     let slashes = file.iter().map(|&byte| if byte == b'\\' { b'/' } else { byte });
     printable(Vec::from_iter(folder.iter().copied().chain(slashes)))
@@ -312,23 +312,18 @@ fn split_path(path: &[u8]) -> (&[u8], &[u8]) {
     path.split_at(memchr::memrchr(b'/', path).map_or(0, |slash| slash + 1))
 }
 
-pub(crate) fn has_extension(name: &str) -> bool {
+pub fn has_extension(name: &str) -> bool {
     without_extension(last(name)) != last(name)
 }
 
-pub(crate) fn starts_like_image(file: &[u8]) -> bool {
+pub fn starts_like_image(file: &[u8]) -> bool {
     let start = &file[..file.len().min(SIGNATURE_BYTES as usize)];
     image::guess_format(start).is_ok() || image_file::is_heic(start)
 }
 
 impl FileKind {
     /// `start` is asked for the first [`SIGNATURE_BYTES`] if the name does not decide. A file without them may be an image.
-    pub(crate) fn of(
-        name: &str,
-        bytes: u64,
-        is_remote: bool,
-        start: impl FnOnce() -> Option<Vec<u8>>,
-    ) -> FileKind {
+    pub fn of(name: &str, bytes: u64, is_remote: bool, start: impl FnOnce() -> Option<Vec<u8>>) -> FileKind {
         let image = if bytes == 0 {
             FileKind::EmptyImage
         } else {
@@ -350,7 +345,7 @@ impl FileKind {
     }
 
     /// The kind of a file with this name where [`ENCODED`] files count as images.
-    pub(crate) fn with_encoded(self, name: &str) -> FileKind {
+    pub fn with_encoded(self, name: &str) -> FileKind {
         if self == FileKind::Other && ends_in(name, &ENCODED) {
             FileKind::Image
         } else {

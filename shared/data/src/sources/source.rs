@@ -20,18 +20,18 @@ const SAMPLE_BYTES: u64 = 4096;
 /// Number of files that are read from an object store at a time.
 const REQUESTS: usize = 32;
 
-pub(crate) struct Source {
-    pub(crate) classes: Vec<String>,
+pub struct Source {
+    pub classes: Vec<String>,
     /// Whether the source or the user has numbered the classes, so that those without images keep their places.
-    pub(crate) are_numbered: bool,
+    pub are_numbered: bool,
     /// Images that were left out before anything was decoded.
-    pub(crate) skipped: Vec<Skipped>,
-    pub(crate) findings: Findings,
+    pub skipped: Vec<Skipped>,
+    pub findings: Findings,
     /// The names of the groups.
     pub(crate) groups: Vec<String>,
     /// Indexed by [`Part`].
-    pub(crate) candidates: [Vec<Candidate>; 3],
-    pub(crate) pixels: Box<dyn Pixels>,
+    pub candidates: [Vec<Candidate>; 3],
+    pub pixels: Box<dyn Pixels>,
     /// Size of the dataset's images, unless another one is requested.
     pub(crate) size: Size,
     /// Whether only luma is stored unless colour is requested.
@@ -43,18 +43,18 @@ pub(crate) struct Source {
 
 /// What the images of a dataset are turned into.
 #[derive(Clone, Copy)]
-pub(crate) struct Shape {
-    pub(crate) size: Size,
-    pub(crate) fit: Fit,
-    pub(crate) channels: u16,
+pub struct Shape {
+    pub size: Size,
+    pub fit: Fit,
+    pub channels: u16,
 }
 
-pub(crate) struct Candidate {
+pub struct Candidate {
     /// Determines the position of the image in the dataset, so it must not depend on the machine.
-    pub(crate) name: String,
-    pub(crate) label: u16,
+    pub name: String,
+    pub label: u16,
     /// Length of the file. The images of an IDX file share its bytes equally.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// The images of a group go to the same split.
     pub(crate) group: Option<u32>,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Candidate {
 /// Candidates that are assigned to splits in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Part {
+pub enum Part {
     /// Images to train on. The splits that the source does not have are taken from them.
     Main,
     /// The source's own validation images.
@@ -72,7 +72,7 @@ pub(crate) enum Part {
 }
 
 impl Part {
-    pub(crate) const ALL: [Part; 3] = [Part::Main, Part::Validation, Part::Test];
+    pub const ALL: [Part; 3] = [Part::Main, Part::Validation, Part::Test];
 
     pub(crate) fn name(self) -> &'static str {
         ["train", "validation", "test"][self as usize]
@@ -83,7 +83,7 @@ impl Part {
     }
 }
 
-pub(crate) trait Pixels: Send + Sync {
+pub trait Pixels: Send + Sync {
     /// A candidate as it is stored in a dataset of this shape, or why it cannot be used.
     fn load(&self, part: Part, index: u32, shape: Shape) -> Result<Loaded, String>;
 
@@ -166,7 +166,7 @@ impl Source {
         outage.map_or(Ok(()), |failure| Err(failure.clone()))
     }
 
-    pub(crate) fn candidate(&self, part: Part, index: u32) -> &Candidate {
+    pub fn candidate(&self, part: Part, index: u32) -> &Candidate {
         &self.candidates[part as usize][index as usize]
     }
 
@@ -184,7 +184,7 @@ impl Source {
 }
 
 /// The threads that read a source: one for each core, or more if they wait for an object store.
-pub(crate) fn readers(is_remote: bool) -> anyhow::Result<rayon::ThreadPool> {
+pub fn readers(is_remote: bool) -> anyhow::Result<rayon::ThreadPool> {
     let threads = rayon::current_num_threads().max(if is_remote { REQUESTS } else { 1 });
     Ok(rayon::ThreadPoolBuilder::new().num_threads(threads).build()?)
 }

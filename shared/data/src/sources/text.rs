@@ -9,11 +9,7 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::io::Read;
 
 /// Takes twice the length of the text from the budget: once more for what is made of it.
-pub(crate) fn read(
-    file: &Entry,
-    bytes_max: u64,
-    budget: &Budget,
-) -> anyhow::Result<(String, &'static Encoding)> {
+pub fn read(file: &Entry, bytes_max: u64, budget: &Budget) -> anyhow::Result<(String, &'static Encoding)> {
     let name = &file.name;
     if file.blob.bytes <= bytes_max {
         budget.take_memory(name, 2 * file.blob.bytes)?;
@@ -39,7 +35,7 @@ pub(crate) fn read(
 }
 
 /// The text in the bytes of the file with this name.
-pub(crate) fn decoded(name: &str, bytes: Vec<u8>) -> anyhow::Result<(String, &'static Encoding)> {
+pub fn decoded(name: &str, bytes: Vec<u8>) -> anyhow::Result<(String, &'static Encoding)> {
     ensure!(
         !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"\xD0\xCF\x11\xE0"),
         "{name} is a spreadsheet or an archive, whatever its name says; save it as CSV"
@@ -92,7 +88,7 @@ pub(crate) fn start(file: &Entry, bytes_max: u64) -> std::io::Result<String> {
 }
 
 /// A text in the encoding that [`read`] has found. Windows-1252 gives back the bytes of any other legacy encoding too.
-pub(crate) fn encoded(text: String, encoding: &'static Encoding) -> Vec<u8> {
+pub fn encoded(text: String, encoding: &'static Encoding) -> Vec<u8> {
     if encoding == UTF_8 {
         text.into()
     } else if encoding == WINDOWS_1252 {

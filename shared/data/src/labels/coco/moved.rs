@@ -29,7 +29,7 @@ const ARRAYS: [&str; 10] = [
 const NAMESAKES_MAX: usize = 64;
 
 /// What happens to the images of a source, by their numbers in its scan.
-pub(crate) trait Geometry: Sync {
+pub trait Geometry: Sync {
     /// `None` if the image cannot be read.
     fn of_image(&self, image: usize) -> Option<Mapping>;
     fn of_size(&self, size: Size) -> Mapping;
@@ -37,8 +37,8 @@ pub(crate) trait Geometry: Sync {
 
 /// The images of a source, as its other files refer to them.
 #[derive(Default)]
-pub(crate) struct Links {
-    pub(crate) images: Vec<Entry>,
+pub struct Links {
+    pub images: Vec<Entry>,
     /// The number of values in a key point of YOLO.
     point_values: Option<usize>,
     /// For each of [`KEYS`].
@@ -55,16 +55,16 @@ const KEYS: [fn(&Entry) -> String; 4] = [
 
 /// A label file for the moved images.
 #[derive(Debug, Default)]
-pub(crate) struct Moved {
-    pub(crate) text: String,
+pub struct Moved {
+    pub text: String,
     /// Objects and key points that are cropped away.
-    pub(crate) lost: u64,
+    pub lost: u64,
 }
 
 /// The image of a label file cannot be read, so its size is not known.
 #[derive(Debug, thiserror::Error)]
 #[error("its image cannot be read")]
-pub(crate) struct NoImage;
+pub struct NoImage;
 
 fn is_text(file: &Entry) -> bool {
     let name = &file.name;
@@ -73,7 +73,7 @@ fn is_text(file: &Entry) -> bool {
 }
 
 impl Links {
-    pub(crate) fn new(images: Vec<Entry>, scan: &Scan) -> anyhow::Result<Links> {
+    pub fn new(images: Vec<Entry>, scan: &Scan) -> anyhow::Result<Links> {
         Ok(Links {
             images,
             point_values: yolo::point_values(scan)?,
@@ -82,7 +82,7 @@ impl Links {
     }
 
     /// The images with the name of a label file, as `images/1.jpg` has for `labels/1.txt` and for `images/1.jpg.json`.
-    pub(crate) fn images_of(&self, file: &Entry) -> &[usize] {
+    pub fn images_of(&self, file: &Entry) -> &[usize] {
         let shorter = || Entry {
             unpacked: Some(without_extension(file.path()).into()),
             ..file.clone()
@@ -109,7 +109,7 @@ impl Links {
     }
 
     /// What happens to the image of a file; `None` if it has none that can be read.
-    pub(crate) fn mapping(&self, file: &Entry, geometry: &dyn Geometry) -> anyhow::Result<Option<Mapping>> {
+    pub fn mapping(&self, file: &Entry, geometry: &dyn Geometry) -> anyhow::Result<Option<Mapping>> {
         let mut all = self
             .images_of(file)
             .iter()
@@ -123,7 +123,7 @@ impl Links {
     }
 
     /// Whether something holds for the images of a file, which are all images if it has none of its own.
-    pub(crate) fn all_are(&self, file: &Entry, geometry: &dyn Geometry, holds: fn(&Mapping) -> bool) -> bool {
+    pub fn all_are(&self, file: &Entry, geometry: &dyn Geometry, holds: fn(&Mapping) -> bool) -> bool {
         if self.images.is_empty() {
             // They are in other shards, and may have any size.
             return holds(&geometry.of_size(Size {
@@ -138,13 +138,13 @@ impl Links {
         }
     }
 
-    pub(crate) fn is_array_of_an_image(&self, file: &Entry) -> bool {
+    pub fn is_array_of_an_image(&self, file: &Entry) -> bool {
         let is_hinted = || ends_in(&file.name, &["pfm", "flo", "dpt"]) || masks::hints(file.path()) > 0;
         ends_in(&file.name, &ARRAYS) && is_hinted() && !self.images_of(file).is_empty()
     }
 
     /// `None` if the file is right as it is. Fails if it has positions that cannot be moved. `start` is that of its text.
-    pub(crate) fn moved(
+    pub fn moved(
         &self,
         file: &Entry,
         start: &str,
@@ -203,13 +203,13 @@ impl Links {
 }
 
 /// Whether a file seems to hold positions in any form.
-pub(crate) fn has_positions(file: &Entry) -> bool {
+pub fn has_positions(file: &Entry) -> bool {
     let start = start_of(file).unwrap_or_default();
     yolo::has_boxes(&start) || json::may_be_coco(&start) || others::positions(file, &start, false).is_some()
 }
 
 /// The start of a text, or the headings of a Parquet file. Empty for other files.
-pub(crate) fn start_of(file: &Entry) -> std::io::Result<String> {
+pub fn start_of(file: &Entry) -> std::io::Result<String> {
     if containers::shards::is_parquet(file) {
         Ok(containers::headings(file).join(","))
     } else if is_text(file) {

@@ -16,7 +16,7 @@ const SAMPLE_ROWS: usize = 200;
 const TITLE_ROWS_MAX: usize = 30;
 
 #[derive(Clone, Copy)]
-pub(crate) enum Separator {
+pub enum Separator {
     Byte(u8),
     Spaces,
     /// Spaces, except in the file name at the start of a line and in a class after it.
@@ -72,7 +72,7 @@ pub(super) fn cells(text: &str, index: &Index<'_>, scope: Scope<'_>) -> Cells {
 }
 
 /// The rows that are not blank.
-pub(crate) fn rows(text: &str, separator: Separator) -> impl Iterator<Item = StringRecord> {
+pub fn rows(text: &str, separator: Separator) -> impl Iterator<Item = StringRecord> {
     let lines = text.split(['\n', '\r']);
     let rows: Box<dyn Iterator<Item = StringRecord>> = match separator {
         Separator::Byte(byte) => {

@@ -5,8 +5,9 @@ mod boxes;
 mod records;
 pub(super) mod stream;
 
-pub(crate) use boxes::BoxColumns;
-pub(crate) use records::{each_file, headings, is_plain_table};
+pub use boxes::BoxColumns;
+pub(crate) use records::headings;
+pub use records::{each_file, is_plain_table};
 
 use super::{Opener, Room};
 use crate::sources::blob::{Blob, Place, Reader};
@@ -36,12 +37,12 @@ const VALUE_BYTES: u64 = 64;
 const CELL_BYTES_MAX: usize = 4096;
 
 /// The contents of a Parquet file.
-pub(crate) struct Rows {
+pub struct Rows {
     /// The name and the image of each row; empty if the file holds no images.
     pub(crate) images: Vec<(String, Blob)>,
-    pub(crate) has_images: bool,
+    pub has_images: bool,
     /// The other columns.
-    pub(crate) cells: Cells,
+    pub cells: Cells,
     pub(crate) boxes: Option<BoxColumns>,
 }
 

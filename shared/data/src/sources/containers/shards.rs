@@ -17,11 +17,11 @@ const SAMPLED_TABLES: usize = 16;
 
 type Opened = (Scan, Vec<(Entry, usize, Rows)>);
 
-pub(crate) fn may_hold_the_images(scan: &Scan) -> bool {
+pub fn may_hold_the_images(scan: &Scan) -> bool {
     !scan.containers.is_empty() && scan.images.len() <= LOOSE_MAX
 }
 
-pub(crate) fn is_table(file: &Entry) -> bool {
+pub fn is_table(file: &Entry) -> bool {
     ends_in(
         &file.name,
         &["csv", "tsv", "jsonl", "csv.gz", "tsv.gz", "jsonl.gz"],
@@ -29,17 +29,17 @@ pub(crate) fn is_table(file: &Entry) -> bool {
 }
 
 /// Whether the labels may be outside the containers.
-pub(crate) fn need_a_table(scan: &Scan, options: &Options) -> bool {
+pub fn need_a_table(scan: &Scan, options: &Options) -> bool {
     !options.labels.none && (!options.labels.files.is_empty() || scan.texts.iter().any(is_table))
 }
 
-pub(crate) fn is_parquet(file: &Entry) -> bool {
+pub fn is_parquet(file: &Entry) -> bool {
     ends_in(&file.name, &["parquet", "pq"])
 }
 
 /// Takes the shards out of a scan, each with the split that its name or its folder stands for. Parquet files beside tar files
 /// only describe those.
-pub(crate) fn take(scan: &mut Scan) -> Vec<Entry> {
+pub fn take(scan: &mut Scan) -> Vec<Entry> {
     let tars = Vec::from_iter(scan.containers.iter().filter(|file| !is_parquet(file)));
     let are_shards = tars
         .iter()
@@ -59,7 +59,7 @@ pub(crate) fn take(scan: &mut Scan) -> Vec<Entry> {
 }
 
 /// Lists all files of a shard.
-pub(crate) fn open(shard: &Entry, spool: &Spool, options: &Options) -> anyhow::Result<Opened> {
+pub fn open(shard: &Entry, spool: &Spool, options: &Options) -> anyhow::Result<Opened> {
     // Without its split, the name of a shard such as `train/cat.tar` still gives its class.
     let part = shard.part.filter(|_| is_shard(stem(&shard.name)));
     let mut scan = Scan {
@@ -105,13 +105,13 @@ pub(super) fn sample(scan: &mut Scan, wanted: u32, findings: &mut Findings) -> B
 }
 
 /// What the files of one sample share: their path up to the first dot of their name.
-pub(crate) fn key(path: &str) -> &str {
+pub fn key(path: &str) -> &str {
     last(path)
         .find('.')
         .map_or(path, |dot| &path[..path.len() - last(path).len() + dot])
 }
 
 /// The name of a shard as a plain tar file.
-pub(crate) fn as_tar(name: &str) -> String {
+pub fn as_tar(name: &str) -> String {
     joined([folder_of(name), stem(name)]) + ".tar"
 }

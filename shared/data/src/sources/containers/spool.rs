@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 const DRY_BYTES_MAX: u64 = 64 << 20;
 const CHUNK_BYTES: u64 = 1 << 20;
 
-pub(crate) struct Spool {
+pub struct Spool {
     folder: PathBuf,
     is_dry: bool,
     /// Made when it is first needed.
@@ -25,7 +25,7 @@ pub(crate) struct Spool {
 
 impl Spool {
     /// `folder` is that of the base, if it is on this machine.
-    pub(crate) fn new(folder: Option<PathBuf>, is_dry: bool) -> Spool {
+    pub fn new(folder: Option<PathBuf>, is_dry: bool) -> Spool {
         Spool {
             folder: folder.filter(|_| !is_dry).unwrap_or_else(std::env::temp_dir),
             is_dry,
@@ -39,7 +39,7 @@ impl Spool {
     }
 
     /// The same file where it can be read in any order. One in a store is read once, from start to end.
-    pub(crate) fn fetch(&self, file: &Entry) -> anyhow::Result<Entry> {
+    pub fn fetch(&self, file: &Entry) -> anyhow::Result<Entry> {
         let mut file = file.clone();
         if file.blob.is_remote() || matches!(file.blob.place, Place::Deflated(..)) {
             file.blob = self.keep(&mut file.blob.stream(), file.blob.bytes)?;
@@ -48,7 +48,7 @@ impl Spool {
     }
 
     /// Appends the next `bytes` bytes of a stream.
-    pub(crate) fn keep(&self, from: &mut dyn Read, bytes: u64) -> anyhow::Result<Blob> {
+    pub fn keep(&self, from: &mut dyn Read, bytes: u64) -> anyhow::Result<Blob> {
         let failed = || {
             format!(
                 "a temporary file in {} cannot be written",

@@ -28,31 +28,31 @@ const NAME_BYTES: u64 = 64;
 /// Number of bytes that are decompressed at a time.
 const BUFFER_BYTES: usize = 64 << 10;
 
-pub(crate) struct StreamedImage {
-    pub(crate) name: String,
-    pub(crate) bytes: u64,
+pub struct StreamedImage {
+    pub name: String,
+    pub bytes: u64,
     /// Where the outermost container holds its plain bytes, if it does.
-    pub(crate) offset: Option<u64>,
+    pub offset: Option<u64>,
     /// Its bytes or why they cannot be used; `None` if they were not wanted.
-    pub(crate) file: Option<Result<Bytes, String>>,
+    pub file: Option<Result<Bytes, String>>,
 }
 
 /// What a container holds besides its images.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ShardEnd {
+pub struct ShardEnd {
     /// The members that cannot be used, and the container itself if it is broken, sorted by name.
-    pub(crate) unusable: Vec<Skipped>,
+    pub unusable: Vec<Skipped>,
     /// The number of files that are no images, and the name of one.
-    pub(crate) passed_over: (usize, Option<String>),
+    pub passed_over: (usize, Option<String>),
     /// Whether a later try may get further.
-    pub(crate) is_passing: bool,
+    pub is_passing: bool,
     /// The number of bins and snapshots, and the name of the last.
     #[serde(default)]
-    pub(crate) bins: (usize, Option<String>),
+    pub bins: (usize, Option<String>),
     /// Stands for the selection of a table that has left images out. With their number, and the name of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) selection: Option<(Digest, usize, Option<String>)>,
+    pub selection: Option<(Digest, usize, Option<String>)>,
 }
 
 /// The member of an archive that its reader has come to.
@@ -104,7 +104,7 @@ struct Streamer<'a> {
 
 /// `is_alone` says whether the container is the whole source. `wants_bytes` may be asked early, and more than once for a name. The
 /// only errors are those of `each`.
-pub(crate) fn images(
+pub fn images(
     file: &Entry,
     is_alone: bool,
     wants_bytes: &dyn Fn(&str) -> bool,

@@ -13,13 +13,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// Maximum number of folders. Links can make a small tree look endless.
-pub(crate) const FOLDERS_MAX: usize = 1_000_000;
+pub const FOLDERS_MAX: usize = 1_000_000;
 
 /// Identifies a file or folder, whatever path leads to it.
-pub(crate) type FileId = (u64, u64);
+pub type FileId = (u64, u64);
 
 /// What an entry of a folder leads to.
-pub(crate) enum Target {
+pub enum Target {
     Folder(FileId),
     /// A base, or the folder that is being written.
     Base,
@@ -29,7 +29,7 @@ pub(crate) enum Target {
 
 impl Target {
     /// `above` has the folders from the root down to that of the entry.
-    pub(crate) fn of(path: &Path, above: &[FileId], written: Option<FileId>) -> Target {
+    pub fn of(path: &Path, above: &[FileId], written: Option<FileId>) -> Target {
         match std::fs::metadata(path) {
             Ok(metadata) if metadata.is_dir() => {
                 let file_id = file_id(&metadata);
@@ -142,7 +142,7 @@ fn below<'a>(root: &Path, path: &'a Path) -> &'a Path {
     path.strip_prefix(root).unwrap_or(path)
 }
 
-pub(crate) fn entry(name: String, path: PathBuf, metadata: &Metadata) -> Entry {
+pub fn entry(name: String, path: PathBuf, metadata: &Metadata) -> Entry {
     let blob = Blob {
         place: Place::File(path),
         bytes: metadata.len(),
@@ -170,11 +170,11 @@ fn why_unreadable(path: &Path, error: &std::io::Error) -> String {
     }
 }
 
-pub(crate) fn file_id(metadata: &Metadata) -> FileId {
+pub fn file_id(metadata: &Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 
 /// Modification time of a file, in nanoseconds since 1970.
-pub(crate) fn changed(metadata: &Metadata) -> i128 {
+pub fn changed(metadata: &Metadata) -> i128 {
     i128::from(metadata.mtime()) * 1_000_000_000 + i128::from(metadata.mtime_nsec())
 }

@@ -3,7 +3,7 @@
 //! Tables, columns and receipts store it, so its values must never change. The standard library promises that for none of its hashers.
 
 /// The stamp of an object with this entity tag.
-pub(crate) fn of_tag(tag: Option<&str>) -> u64 {
+pub fn of_tag(tag: Option<&str>) -> u64 {
     let mut bytes = u64::from(tag.is_some()).to_le_bytes().to_vec();
     if let Some(tag) = tag {
         bytes.extend(tag.bytes().chain([0xff]));

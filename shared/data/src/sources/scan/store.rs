@@ -15,10 +15,10 @@ use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
 #[error("the store holds no object there")]
-pub(crate) struct NoObjects;
+pub struct NoObjects;
 
 /// Opens the store of a source. If its URL is named like a file, that is the folder around it, with the name of the file.
-pub(crate) fn locate(url: &str) -> anyhow::Result<(Base, Option<String>)> {
+pub fn locate(url: &str) -> anyhow::Result<(Base, Option<String>)> {
     let is_file = |(folder, file): &(&str, &str)| {
         let is_image = || {
             let name = percent_encoding::percent_decode_str(file).decode_utf8_lossy();
@@ -39,7 +39,7 @@ pub(crate) fn locate(url: &str) -> anyhow::Result<(Base, Option<String>)> {
 }
 
 /// The folder, with its slash, that this key shows to be a base.
-pub(crate) fn base_of(key: &str) -> Option<&str> {
+pub fn base_of(key: &str) -> Option<&str> {
     let (base, rest) = key.split_once(CONTENT)?;
     (base.ends_with('/') && rest.trim_start_matches('/').parse::<Digest>().is_ok()).then_some(base)
 }

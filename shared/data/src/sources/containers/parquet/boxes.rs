@@ -18,7 +18,7 @@ const CLASSES: [&str; 9] = [
 ];
 
 /// Positions among the cells of a row. Each of these cells lists all objects of the image, and is never cut.
-pub(crate) struct BoxColumns {
+pub struct BoxColumns {
     pub(crate) boxes: usize,
     pub(crate) classes: usize,
     pub(crate) crowds: Option<usize>,

@@ -17,14 +17,14 @@ pub(crate) fn headings(entry: &Entry) -> Vec<String> {
 }
 
 /// Whether a file can be read, and has no column that could hold images.
-pub(crate) fn is_plain_table(entry: &Entry) -> bool {
+pub fn is_plain_table(entry: &Entry) -> bool {
     let file = guarded(|| File::open(&Arc::new(entry.blob.clone())));
     file.is_ok_and(|file| !file.columns().any(|(_, column)| super::is_binary(column)))
 }
 
 /// Calls `take` with the number of each row, and with the extension and the bytes of each of its files but the image. Binary
 /// values get files of their own, such as `mask.png`, and all others are in `json`. Returns whether times were cut to milliseconds.
-pub(crate) fn each_file(
+pub fn each_file(
     entry: &Entry,
     image_column: Option<&str>,
     mut take: impl FnMut(usize, &str, &[u8]) -> anyhow::Result<()>,
