@@ -8,7 +8,7 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 26] = [
+const ARROWS: [(&str, &str); 27] = [
     ("shared", ""),
     ("shared/codec", "shared"),
     ("shared/native", "shared codec"),
@@ -17,7 +17,8 @@ const ARROWS: [(&str, &str); 26] = [
     ("shared/version", ""),
     ("shared/store", "shared codec native program"),
     ("shared/table", "shared codec program store"),
-    ("shared/data", "shared codec native program store table"),
+    ("shared/data", "shared codec native program store"),
+    ("shared/jobs", "shared codec program store table data"),
     ("shared/bindings/c", "shared codec"),
     ("shared/bindings/python", "shared codec data infer"),
     ("shared/bindings/wasm", "shared codec"),
@@ -31,14 +32,14 @@ const ARROWS: [(&str, &str); 26] = [
     ),
     (
         "coordinator/web",
-        "shared program data proto planning coordinator client",
+        "shared program data jobs proto planning coordinator client",
     ),
     (
         "coordinator/cli",
-        "shared codec program data infer proto cluster planning coordinator client web version",
+        "shared codec program data jobs infer proto cluster planning coordinator client web version",
     ),
     ("worker/engine", "shared codec"),
-    ("worker", "shared codec program data proto infer"),
+    ("worker", "shared codec program data jobs proto infer"),
     (
         "worker/trainer",
         "shared codec program data engine infer worker-core",
@@ -203,7 +204,7 @@ fn the_host_and_the_coordinator_link_nothing_of_the_others() {
     for (package, names) in [
         ("imgcalc-host", &["object_store", "tch"][..]),
         ("imgcalc-infer", &["object_store", "tch", "tokio"]),
-        ("imgcalc-coordinator", &["comfy-table", "tch"]),
+        ("imgcalc-coordinator", &["comfy-table", "imgcalc-jobs", "tch"]),
     ] {
         for line in compiled(&format!("--edges=normal -p {package}")) {
             let name = line.split(' ').next().unwrap_or_default();
@@ -321,16 +322,16 @@ fn check_order_of_modules(source: &Path) {
 }
 
 #[test]
-fn the_parts_of_the_store_and_data_crates_use_only_those_below_them() {
+fn the_parts_of_the_store_data_and_jobs_crates_use_only_those_below_them() {
     let parts = [
-        "base", "files", "dataset", "loader", "sources", "labels", "import", "pass", "convert", "predict",
-        "upkeep",
+        "base", "files", "dataset", "loader", "sources", "labels", "import", "upkeep", "pass", "convert",
+        "predict",
     ];
     for (place, part) in parts.iter().enumerate() {
-        let source = if place < 4 {
-            "shared/store/src"
-        } else {
-            "shared/data/src"
+        let source = match place {
+            0..4 => "shared/store/src",
+            4..8 => "shared/data/src",
+            _ => "shared/jobs/src",
         };
         let folder = root().join(source).join(part);
         let files = sources(&folder, &["rs"])

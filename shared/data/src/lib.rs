@@ -1,4 +1,4 @@
-//! Reads sources of images, and turns them into datasets, files or tables of answers. Works without libtorch.
+//! Reads sources of images, and turns them into datasets. Works without libtorch.
 //!
 //! It re-exports the stores, datasets, image files and loader of [`imgcalc_store`]. This crate knows nothing about training.
 //!
@@ -6,9 +6,6 @@
 //!
 //! ```text
 //! upkeep             verify, inspect, statistics, space, export
-//! predict            a source to a table of answers
-//! convert            a source to files or columns
-//! pass               the rounds, units and notes in which processes share such work
 //! import             samples to a dataset
 //! labels             folders, tables and annotations to a list of samples
 //! sources            the files in folders, stores and containers
@@ -17,13 +14,10 @@
 //! Everything that is read is checked: a damaged or missing object results in a
 //! [`imgcalc_shared::task::Failure`] that names it.
 
-pub mod convert;
 pub mod import;
 pub mod in_order;
 pub mod labels;
 pub mod memory;
-pub mod pass;
-pub mod predict;
 #[cfg(test)]
 mod sequences;
 pub mod sources;

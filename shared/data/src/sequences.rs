@@ -6,11 +6,8 @@
 //! `make dataset-sequences FROM=seed SEEDS=n` runs more sequences.
 
 mod commands;
-mod conversions;
 mod seeds;
 mod turns;
-
-pub(crate) use seeds::seeds;
 
 use crate::Base;
 use crate::dataset::catalogue::former_name;
@@ -22,6 +19,7 @@ use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
+use seeds::seeds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};

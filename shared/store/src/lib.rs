@@ -1,6 +1,6 @@
 //! The data path: object store → verified ranges → decoded integers. Works without libtorch.
 //!
-//! Profiles time this code, so releases optimise it fully. Other crates use it through `imgcalc-data`.
+//! Profiles time this code, so releases optimise it fully. Most crates use it through `imgcalc-data`.
 //!
 //! Each part uses only those on its own line and below:
 //!

@@ -1,7 +1,7 @@
 //! The rows of a table of predictions: what is kept of an answer, the cells that it gives, and both as bytes. Also the features of
 //! their images.
 //!
-//! This code runs for every row, so releases optimise it fully. `imgcalc-data` decides which rows a table has.
+//! This code runs for every row, so releases optimise it fully. `imgcalc-jobs` decides which rows a table has.
 //!
 //! ```text
 //! answer ─▶ view::KeptAnswer ─▶ row ─▶ row_file ─▶ view ─▶ cells ─▶ parquet, or text_formats

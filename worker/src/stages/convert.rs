@@ -2,7 +2,7 @@
 
 use super::Observer;
 use imgcalc_data::Base;
-use imgcalc_data::convert::{Conversion, Run};
+use imgcalc_jobs::convert::{Conversion, Run};
 use imgcalc_shared::task::{ConversionOutcome, ConversionTask, ConvertTask, Failure, FailureClass};
 
 struct Stopping<'a>(&'a dyn Observer);

@@ -16,7 +16,7 @@ pub use students::try_student;
 use super::{Observer, failure_of, not_a_trainer};
 use anyhow::Context;
 use imgcalc_data::Base;
-use imgcalc_data::predict::{RoundFacts, Run};
+use imgcalc_jobs::predict::{RoundFacts, Run};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::predict::{Course, Findings, Learned};
 use imgcalc_shared::task::{Failure, JobRun, Outcome, PredictionOutcome, PredictionStep, PredictionTask};

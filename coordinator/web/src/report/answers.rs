@@ -7,7 +7,7 @@ use super::text::{count, escape, number, percent};
 use super::{tables, tile, titled};
 use figure::{Figures, short};
 use imgcalc_data::Base;
-use imgcalc_data::predict::{Group, Overview, Place};
+use imgcalc_jobs::predict::{Group, Overview, Place};
 use imgcalc_shared::model::{Answer, Model};
 
 /// The JPEG files of all pictures, before Base64 adds a third.
@@ -211,7 +211,7 @@ fn groups(overview: &Overview, figures: &mut Figures) -> String {
             .as_deref()
             .map_or("<i>nothing found</i>".into(), short);
         let examples = [&group.highest[..], &group.lowest].concat();
-        let caption = |at: usize, example: &imgcalc_data::predict::Example| {
+        let caption = |at: usize, example: &imgcalc_jobs::predict::Example| {
             let score = example
                 .score
                 .filter(|_| words[0] != words[1])

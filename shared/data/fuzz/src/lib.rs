@@ -41,7 +41,7 @@ pub fn start(name: &str) {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if panic.location().is_some_and(|place| {
-            ["shared/data/", "shared/store/", "shared/table/"]
+            ["shared/data/", "shared/store/"]
                 .iter()
                 .any(|own| place.file().contains(own))
         }) {

@@ -3,9 +3,9 @@
 #[cfg(test)]
 mod tests;
 
-use imgcalc_data::predict::{Extras, Finding, KeptAnswer, KeptObject, stretched_mask};
 use imgcalc_infer::prediction::{best_labels, best_scores, input_extent};
 use imgcalc_infer::{Answered, Details, Prediction};
+use imgcalc_jobs::predict::{Extras, Finding, KeptAnswer, KeptObject, stretched_mask};
 use imgcalc_shared::detection::Detection;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Answer;

@@ -2,7 +2,7 @@
 
 use crate::stages::clocks::{process_time, wall_time};
 use crate::stages::{Observer, Progress};
-use imgcalc_data::predict::Watcher;
+use imgcalc_jobs::predict::Watcher;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::time::Duration;

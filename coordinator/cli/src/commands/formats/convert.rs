@@ -16,7 +16,7 @@ use imgcalc_client::target::{Target, with_answer};
 use imgcalc_cluster::quoted;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
-use imgcalc_data::convert::{Conversion, Recipe, Request, Run, Summary, check_apart, resolved};
+use imgcalc_jobs::convert::{Conversion, Recipe, Request, Run, Summary, check_apart, resolved};
 use imgcalc_planning::confirm::result::Winner;
 use imgcalc_planning::job::{STEP_TASKS_MAX, conversion};
 use imgcalc_program::{note, now_ms, printable, printable_path};
@@ -206,7 +206,7 @@ impl Args {
         let storage = request.recipe.storage;
         let out = Base::open_existing(&self.out)?;
         let (account, sample) =
-            imgcalc_data::convert::verify(out.clone(), request, now_ms(), &Display::new())?;
+            imgcalc_jobs::convert::verify(out.clone(), request, now_ms(), &Display::new())?;
         let answers = (!sample.is_empty())
             .then(|| answers::compare(view, &sample))
             .transpose()?;

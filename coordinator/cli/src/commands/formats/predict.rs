@@ -24,7 +24,7 @@ use extras::ExtraArgs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{grouped, parse_share, parse_size};
 use imgcalc_coordinator::view::JobView;
-use imgcalc_data::predict::{Place, Run, TableSummary};
+use imgcalc_jobs::predict::{Place, Run, TableSummary};
 use imgcalc_planning::job::prediction::Published;
 use imgcalc_planning::job::{JobWork, STEP_TASKS_MAX};
 use imgcalc_program::note;

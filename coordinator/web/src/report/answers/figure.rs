@@ -3,7 +3,7 @@
 use crate::report::text::{count, escape, percent};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use imgcalc_data::predict::{Example, Thumbnail};
+use imgcalc_jobs::predict::{Example, Thumbnail};
 use serde_json::Value;
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 use super::*;
 use crate::stages::predict::students::tests::package;
-use imgcalc_data::predict::{Cells, View};
 use imgcalc_infer::prediction::{ClassMap, Shortlist};
 use imgcalc_infer::steps::Step;
+use imgcalc_jobs::predict::{Cells, View};
 use imgcalc_shared::detection::{Edges, Mask};
 use imgcalc_shared::model::{Kind, Model, Scores};
 use imgcalc_shared::random::Random;

@@ -2,7 +2,7 @@
 
 use crate::show::output;
 use imgcalc_client::units;
-use imgcalc_data::convert::{Account, Summary, Tally};
+use imgcalc_jobs::convert::{Account, Summary, Tally};
 use imgcalc_program::printable;
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::task::Storage;

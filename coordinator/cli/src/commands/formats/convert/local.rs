@@ -4,7 +4,7 @@ use super::warn;
 use crate::show::image_progress::Display;
 use crate::show::output::Output;
 use anyhow::bail;
-use imgcalc_data::convert::{Conversion, Run, Summary};
+use imgcalc_jobs::convert::{Conversion, Run, Summary};
 use imgcalc_planning::job::{JobState, conversion};
 use imgcalc_planning::plan::Ended;
 use imgcalc_shared::task::{Outcome, Portion, Task};

@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use imgcalc_data::Observer;
-use imgcalc_data::predict::{Selection, Source};
+use imgcalc_jobs::predict::{Selection, Source};
 use imgcalc_program::arguments;
 
 const HEADING: &str = "Which files get a row [the answers of the others are kept]";

@@ -2,7 +2,7 @@
 
 use super::Args;
 use anyhow::ensure;
-use imgcalc_data::predict::{Extras, Place};
+use imgcalc_jobs::predict::{Extras, Place};
 
 const HEADING: &str = "What the table shows [from the kept answers]";
 

@@ -1,13 +1,13 @@
 //! Tells a table's model from others, also if an earlier release has begun the table.
 
-use imgcalc_data::predict::{Earlier, identity_of_package, released_identity};
 use imgcalc_data::{Base, nets};
+use imgcalc_jobs::predict::{Earlier, identity_of_package, released_identity};
 use imgcalc_planning::students::predict::Limits;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::{ModelFacts, graph_digest};
 
-pub(super) use imgcalc_data::predict::keep_released_facts as before_adding;
+pub(super) use imgcalc_jobs::predict::keep_released_facts as before_adding;
 
 /// The fields of a request with these names.
 #[derive(Clone)]

@@ -8,8 +8,8 @@ use super::{Args, identity};
 use crate::show::image_progress::Display;
 use anyhow::{Context, bail, ensure};
 use imgcalc_data::Base;
-use imgcalc_data::convert::Converted;
-use imgcalc_data::predict::{
+use imgcalc_jobs::convert::Converted;
+use imgcalc_jobs::predict::{
     CocoLabels, Listed, NONE_CHOSEN, Place, Request, Run, Selection, Source, TableLock, adopt_features,
     choose_sibling,
 };

@@ -19,7 +19,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
-    let found = imgcalc_data::convert::verify_dataset(
+    let found = imgcalc_jobs::convert::verify_dataset(
         &Base::open_existing(&arguments.base)?,
         &arguments.name,
         &Display::new(),

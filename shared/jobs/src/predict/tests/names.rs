@@ -1,0 +1,127 @@
+//! Which files get a row, under which name, and which files are never replaced.
+
+use super::*;
+
+#[test]
+fn a_file_that_is_not_ours_is_never_replaced() {
+    let bench = Bench::new(&[("a.jpg", "a")]);
+    let refusal = |out: &str| bench.run(out).unwrap_err().to_string();
+    for name in ["mine.csv", "boxes.images.csv", "folder/x"] {
+        imgcalc_data::local_files::write(&bench.path(name), b"mine").unwrap();
+    }
+    assert!(
+        refusal("mine.csv").contains("no hidden folder")
+            && refusal("boxes.json").contains("boxes.images.csv")
+    );
+    assert!(refusal("folder").contains("not empty") && refusal("t.xlsx").contains(".csv"));
+    assert!(!bench.path(".mine.csv.imgcalc").exists());
+    let edited = bench.run("t.csv").unwrap().1.replace(",a,", ",b,");
+    fs::write(bench.path("t.csv"), &edited).unwrap();
+    assert!(refusal("t.csv").contains("has been changed"));
+    assert_eq!(fs::read_to_string(bench.path("t.csv")).unwrap(), edited);
+    for inside in ["source/t.parquet", "source/parts"] {
+        assert_eq!([(); 2].map(|()| bench.run(inside).unwrap().0), [1, 0]);
+    }
+}
+
+#[test]
+fn members_of_archives_get_rows_and_names_stay_text() {
+    let bench = Bench::new(&[
+        ("=1+1.jpg", "=cmd"),
+        ("é,\"x\".jpg", "-1"),
+        ("line\n.jpg", "a"),
+        ("broken.zip", "PK\u{3}\u{4}"),
+    ]);
+    let members = [
+        ("x/1.jpg", b"one".to_vec()),
+        ("x/1.jpg", b"again".to_vec()),
+        ("2.png", b"two".to_vec()),
+    ];
+    bench.put("s.tar.zst", &zstd::encode_all(&tar_of(&members)[..], 1).unwrap());
+    let (answered, table) = bench.run("t.csv").unwrap();
+    let rows: Vec<&str> = table.strip_prefix('\u{feff}').unwrap().lines().collect();
+    assert!(answered == 5 && rows[2].starts_with("broken.zip,,,,"), "{table}");
+    let expected = [
+        "./=1+1.jpg,'=cmd,1.0,model,",
+        "line\\n.jpg,a,1.0,model,",
+        "s.tar.zst/2.png,two,1.0,model,",
+        "s.tar.zst/x/1.jpg,one,1.0,model,",
+        "s.tar.zst/x/1.jpg,,,,\"another file has the same name; rename one\"",
+        "\"é,\"\"x\"\".jpg\",-1,1.0,model,",
+    ];
+    assert_eq!([&rows[1..2], &rows[3..]].concat(), expected);
+}
+
+#[test]
+fn each_of_two_members_of_a_zip_file_with_one_name_gets_a_row() {
+    let mut zip = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
+    for (name, answer) in [("x1.jpg", b"one"), ("x2.jpg", b"two")] {
+        zip.start_file(name, zip::write::SimpleFileOptions::default())
+            .unwrap();
+        std::io::Write::write_all(&mut zip, answer).unwrap();
+    }
+    // The library writes no such file.
+    let mut bytes = zip.finish().unwrap().into_inner();
+    for at in 0..bytes.len() {
+        if bytes[at..].starts_with(b"x2.jpg") {
+            bytes[at + 1] = b'1';
+        }
+    }
+    let bench = Bench::new(&[("a.jpg", "six")]);
+    bench.put("s.zip", &bytes);
+    let table = bench.run("t.csv").unwrap().1;
+    let expected = [
+        "a.jpg,six,1.0,model,",
+        "s.zip/x1.jpg,two,1.0,model,",
+        "s.zip/x1.jpg,,,,a later member of its archive has the same name",
+    ];
+    assert_eq!(table.lines().skip(1).collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn a_cut_archive_and_a_backslash_do_not_pass_unnoticed() {
+    let bench = Bench::new(&[
+        ("a\\b.jpg", "one"),
+        ("a/b.jpg", "two"),
+        ("e.jpg", ""),
+        ("notes.txt", "x"),
+    ]);
+    bench.put(
+        "cut.tar",
+        &tar_of(&[("1.jpg", b"six".to_vec()), ("2.jpg", b"ten".to_vec())])[..1024],
+    );
+    assert_eq!(bench.summary().passed_over, (1, Some("notes.txt".into())));
+    let table = bench.read("t.csv");
+    for row in [
+        "cut.tar,,,,\"it is truncated",
+        "cut.tar/1.jpg,six",
+        ",one,1.0,model,",
+        "a/b.jpg,two",
+        "e.jpg,,,,it is empty",
+    ] {
+        assert!(table.contains(row), "{table}");
+    }
+}
+
+#[test]
+fn a_tar_file_that_seems_to_end_early_gets_an_error_row() {
+    let bench = Bench::new(&[]);
+    let tar = tar_of(&[("1.jpg", b"one".to_vec())]);
+    let padded = |length: usize| [&tar[..], &vec![0; length - tar.len()]].concat();
+    bench.put("joined.tar", &tar.repeat(2));
+    bench.put(
+        "joined.tar.zst",
+        &zstd::encode_all(&tar.repeat(2)[..], 1).unwrap(),
+    );
+    bench.put("unfinished.tar", &padded(5 * 10_240));
+    bench.put("usual.tar", &padded(10_240));
+    bench.put("large-records.tar", &padded(1 << 16));
+    let counts = bench.summary().counts;
+    let errors = Vec::from_iter(counts.first_errors.iter().map(|error| &*error.name));
+    assert_eq!((counts.rows, errors.len()), (8, 3));
+    assert!(
+        errors
+            .iter()
+            .all(|name| name.starts_with("joined") || *name == "unfinished.tar")
+    );
+}
