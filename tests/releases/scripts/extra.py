@@ -13,6 +13,10 @@ import extra_python
 import faster_programs
 import faster_python
 import faster_receipts
+import joint_columns
+import joint_commands
+import joint_programs
+import joint_tables
 import model_data
 import model_programs
 import model_python
@@ -28,6 +32,7 @@ MODEL = "model.tar.gz"
 FASTER = "faster.tar.gz"
 # Tables repeat much, so xz takes a quarter of the bytes of gzip.
 TABLES = "tables.tar.xz"
+JOINT = "joint.tar.xz"
 # In each archive: the result of each probe, by its name.
 EXPECTED = "expected.json"
 
@@ -164,8 +169,59 @@ TABLES_PARTS: dict[str, dict[Probe, float]] = {
         table_python.python_continues_a_table_and_raises_its_error: NET_TOLERANCE,
     },
 }
-ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS, FASTER: FASTER_PARTS, TABLES: TABLES_PARTS}
-PARTS = tuple(EXTRA_PARTS | MODEL_PARTS | FASTER_PARTS | TABLES_PARTS)
+JOINT_PARTS: dict[str, dict[Probe, float]] = {
+    "joint": {
+        joint_programs.the_finished_search_opens_and_explains: TOLERANCE,
+        joint_programs.the_same_spec_trains_nothing: TOLERANCE,
+        joint_programs.the_finished_search_deploys_the_same_net_after_gc: NET_TOLERANCE,
+        joint_columns.packages_describe_themselves_and_are_served: NET_TOLERANCE,
+        joint_columns.stored_columns_keep_their_values: NET_TOLERANCE,
+        joint_columns.converted_columns_take_more_images: NET_TOLERANCE,
+    },
+    "budgets": {
+        joint_programs.a_raised_budget_continues_the_finished_search: NET_TOLERANCE,
+        joint_programs.budgets_stay_in_the_ledger_and_its_backup: TOLERANCE,
+        joint_programs.the_refused_build_goes_on_with_a_larger_budget: NET_TOLERANCE,
+    },
+    "killed": {
+        joint_programs.killed_searches_open_with_their_results_and_spending: TOLERANCE,
+        joint_programs.the_same_find_continues_the_killed_search: NET_TOLERANCE,
+        joint_programs.the_same_spec_continues_the_killed_trials: NET_TOLERANCE,
+    },
+    "truncated": {
+        joint_programs.the_search_with_truncated_nets_opens_and_trains_nothing: TOLERANCE,
+        joint_programs.the_truncated_net_is_deployed_again: NET_TOLERANCE,
+    },
+    "anew": {
+        joint_programs.a_new_find_keeps_its_fields_and_can_be_deployed: NET_TOLERANCE,
+        joint_programs.the_specs_run_as_new_builds: NET_TOLERANCE,
+    },
+    "reuse": {
+        joint_tables.tables_are_written_again_from_their_answers: TOLERANCE,
+        joint_tables.moved_images_and_a_table_beside_reuse_the_answers: NET_TOLERANCE,
+        joint_tables.the_limited_table_keeps_its_answers_for_the_full_run: NET_TOLERANCE,
+        joint_tables.the_killed_table_goes_on: NET_TOLERANCE,
+    },
+    "heads": {
+        joint_tables.the_table_with_a_head_keeps_its_rows_and_its_proof: TOLERANCE,
+        joint_tables.the_killed_head_goes_on_with_its_kept_features: NET_TOLERANCE,
+    },
+    "parquet": {
+        joint_tables.the_parquet_table_keeps_its_types_and_rows: TOLERANCE,
+    },
+    "python": {
+        joint_columns.python_loads_old_and_new_columns_and_the_packages: 2e-3,
+    },
+}
+# The folder of JOINT in which each part runs.
+JOINT_FOLDERS = {
+    **dict.fromkeys(("joint", "budgets", "anew", "python"), "done"),
+    **dict.fromkeys(("reuse", "heads", "parquet"), "predictions"),
+    "killed": "half",
+    "truncated": "truncated",
+}
+ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS, FASTER: FASTER_PARTS, TABLES: TABLES_PARTS, JOINT: JOINT_PARTS}
+PARTS = tuple(dict.fromkeys(part for parts in ARCHIVES.values() for part in parts))
 PACKAGES = {"hub": ("torch", "onnx"), "python": ("torch", "onnx", "onnxruntime", "imgcalc"), "parquet": ("pyarrow",)}
 
 
@@ -203,9 +259,12 @@ def prepared(archive: Path, part: str, folder: Path, temporary: Path) -> Iterato
     """The probes of a part, each with the programs in an unpacked copy. Those of EXTRA share one, and build on each other."""
     for number, probe in enumerate(ARCHIVES[archive.name][part]):
         root = temporary / (part if archive.name == EXTRA else f"{part}-{probe.__name__}")
-        if not root.exists():
-            extract(archive, root)
         programs = programs_in(folder, root)
+        if archive.name == JOINT:
+            joint_commands.unpack(archive, root, JOINT_FOLDERS[part])
+            joint_commands.set_variables(programs)
+        elif not root.exists():
+            extract(archive, root)
         if archive.name == TABLES:
             table_claims.move(root, table_claims.RECORDED, programs.root)
         # These parts also show that gc leaves what they need. In the others, probes run it.

@@ -20,7 +20,8 @@ CASCADE = "waves.onnx waves.first.onnx waves.first-2.onnx"
 def one_core() -> Iterator[None]:
     """Makes `find` write the same spec on every machine."""
     cores = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, {max(cores)})
+    # Checks that run at the same time should not all share one core.
+    os.sched_setaffinity(0, {sorted(cores)[os.getpid() % len(cores)]})
     try:
         yield
     finally:

@@ -40,6 +40,11 @@ def extract(archive: Path, root: Path, *members: str) -> None:
     subprocess.run(["tar", "--no-same-owner", "-xf", archive, "-C", root, *members], check=True)
 
 
+def words(command: str) -> list[str]:
+    """Spaces separate words, except within single quotes. Double quotes belong to JSON."""
+    return [word.strip("'") for word in re.findall(r"'[^']*'|\S+", command)]
+
+
 def wait_for(what: str, process: subprocess.Popen[bytes], look: Callable[[], Found | None]) -> Found:
     """Looks until something is found, but only while the process runs."""
     deadline = time.monotonic() + PATIENCE_SECONDS
@@ -72,7 +77,7 @@ class Server:
 
 
 class Programs:
-    """The programs in `folder`, with `root` as their working directory. Commands are words separated by spaces."""
+    """The programs in `folder`, with `root` as their working directory."""
 
     def __init__(self, folder: Path, root: Path) -> None:
         self.folder, self.root = folder.resolve(), root.resolve()
@@ -89,7 +94,7 @@ class Programs:
 
     def attempt(self, command: str) -> subprocess.CompletedProcess[str]:
         """Runs a command that may fail."""
-        program, *arguments = command.split()
+        program, *arguments = words(command)
         return subprocess.run(
             [self.folder / program, *arguments],
             cwd=self.root,
@@ -113,7 +118,7 @@ class Programs:
     @contextmanager
     def running(self, command: str, own_group: bool = False) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
         """Starts a command, and yields its process and the file with its output. Ends it with SIGTERM."""
-        program, *arguments = command.split()
+        program, *arguments = words(command)
         with tempfile.NamedTemporaryFile() as output:
             process = subprocess.Popen(
                 [self.folder / program, *arguments],

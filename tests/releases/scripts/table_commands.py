@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import bucket
-from answers import TOLERANCE, differences
+from answers import ANY, TOLERANCE, differences
 from extra_programs import ask
 from faster_programs import paths, without_sentences
 from model_programs import find, one_core
@@ -98,10 +98,15 @@ def write_crowd(programs: Programs, count: int = CROWD_IMAGES, blanked: Containe
 
 
 def without_measurements(summary: dict[str, Any]) -> Any:
-    """A later release may read other amounts, and count time in another way."""
+    """A later release may read other amounts, and count time in another way. Another run spends its time differently."""
     summary["bytes_read"] = summary["bytes_read"] > 0
     if gain := (summary["faster"] or {}).get("gain"):
         gain.update({field: gain[field] > 0 for field in ("seconds", "model_seconds", "speedup")})
+        if elapsed := gain["elapsed"]:
+            gain["elapsed"] = dict.fromkeys(elapsed, ANY)
+    if shares := summary["time_shares"]:
+        summary.update(time_shares=dict.fromkeys(shares, ANY), limited_by=summary["limited_by"] and ANY)
+    summary["devices"] = summary["devices"] and ANY
     return without_sentences(summary)
 
 
