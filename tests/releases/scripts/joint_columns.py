@@ -80,7 +80,7 @@ def python_loads_old_and_new_columns_and_the_packages(programs: Programs) -> Any
     import imgcalc
 
     programs.run(f"imgcalc convert photos --like tuned --as {found_format(programs)} --out fresh")
+    old, new = (loaded(programs, base) for base in ("converted", "fresh"))
     predictors = (imgcalc.Predictor(programs.root / f"{name}.onnx", "cpu") for name in PACKAGES)
     predicted = [[one.probabilities.tolist() for one in each.predict(paths(programs, "inputs"))] for each in predictors]
-    old, new = (loaded(programs, base) for base in ("converted", "fresh"))
     return old, list(differences(old[1], new[1], TOLERANCE, "")), predicted

@@ -20,12 +20,17 @@ OBJECT = TYPES[dict]
 LIST = TYPES[list]
 # For a value that was null, or had several types.
 ANY = "any"
-# The ends of the paths of objects whose keys are names, or depend on which net or settings have won.
-OPEN = (".net", ".found_net", ".found_hyper", ".hyper", ".point", ".of", ".steps", ".data_dir.parts", ".versions")
-# Fields that are printed only after certain measurements, or for certain winners.
+# The paths of values whose keys are names, or whose layout depends on which net, settings or variant has won.
+OPEN = re.compile(
+    r"\.(classes|steps)|.*\.(net|is|found_net|found_hyper|hyper|point|parameters|of|chapter|standing|phase|versions)"
+)
+# The paths of fields that are printed only after certain measurements, or for certain winners.
 OPTIONAL = re.compile(
     r"\.(left_out|control|worker_warnings)"
-    r"|.*\.(lead\.(gain|breakdown|code|names)|accuracy_equal_training|input_bytes|wrong_reference|suspects)"
+    r"|.*\.lead\.(gain|breakdown|code|names)"
+    r"|.*\.(accuracy_equal_training|input_bytes|wrong_reference|suspects|obstacle)"
+    r"|.*\.(best|chain|last|students)\.(scaled_jpeg|calibrations|deferred|watched)"
+    r"|.*\.package\.codebook|.*\.model\.(via_input|whole_files)"
 )
 
 # The type of each field, by its path. In a path, [] stands for the elements of a list.
@@ -37,16 +42,18 @@ def common(values: list[Any], path: str = "") -> Fields:
 
     >>> print(text({"ls": common([{"rows": [{"id": 1, "note": ""}, {"id": 0.5}], "net": {"width": 4}, "best": None}])}), end="")
     ls
-        . rows:[{}] net:{} best:any
+        . rows:[{}] net:any best:any
         .rows[] id:number
     """
     values = [value for value in values if value is not None]
     types = {TYPES[type(value)] for value in values}
     kind = types.pop() if len(types) == 1 else ANY
+    if kind != LIST and OPEN.fullmatch(path):
+        kind = ANY
     fields = {path: kind}
     if kind == LIST:
         fields |= common([element for value in values for element in value], path + LIST)
-    elif kind == OBJECT and not path.endswith(OPEN) and all(map(str.isidentifier, values[0])):
+    elif kind == OBJECT and all(map(str.isidentifier, values[0])):
         for name in values[0]:
             if all(name in value for value in values) and not OPTIONAL.fullmatch(f"{path}.{name}"):
                 fields |= common([value[name] for value in values], f"{path}.{name}")

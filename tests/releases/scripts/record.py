@@ -14,6 +14,9 @@ import contents
 import extra
 import extra_contents
 import faster_contents
+import joint_contents
+import json_fields
+import replay
 import surface
 import table_contents
 from answers import Asker, questions
@@ -26,6 +29,7 @@ ARCHIVE_BYTES_MAX = {
     extra.MODEL: 700_000,
     extra.FASTER: 700_000,
     extra.TABLES: 1_200_000,
+    extra.JOINT: 700_000,
 }
 
 
@@ -98,6 +102,18 @@ def record_tables(release: Path, folder: Path, temporary: Path) -> None:
     record_probes(written, release / extra.TABLES, folder, temporary)
 
 
+def record_joint(release: Path, folder: Path, temporary: Path) -> None:
+    written = temporary / "joint"
+    joint_contents.write(folder, written)
+    record_probes(written, release / extra.JOINT, folder, temporary)
+
+
+def record_fields(release: Path, folder: Path) -> None:
+    printed = {command: answer for name in replay.SEQUENCES for command, answer in replay.run(name, folder).items()}
+    fields = {command: json_fields.common([answer]) for command, answer in printed.items()}
+    (release / json_fields.FILE).write_text(json_fields.text(fields))
+
+
 def record(folder: Path, commit: str, temporary: Path) -> Path:
     name = git("rev-parse", "--short=8", commit)
     ensure(not (RELEASES / name).exists(), f"{RELEASES / name} exists; a release is recorded only once")
@@ -133,6 +149,12 @@ def record(folder: Path, commit: str, temporary: Path) -> Path:
 
     print("recording tables, protected classes and the predictor", flush=True)
     record_tables(release, folder, temporary)
+
+    print("recording joint searches, budgets and heads", flush=True)
+    record_joint(release, folder, temporary)
+
+    print("recording the fields that new builds print", flush=True)
+    record_fields(release, folder)
 
     ensure(check(release, folder, CHECKOUT, PARTS, set()), "the programs fail the check of their own fixture")
     return Path(shutil.move(release, RELEASES / name))

@@ -5,8 +5,10 @@ import os
 import pickle
 import shutil
 import signal
+from collections.abc import Iterable
 from contextlib import chdir
 from pathlib import Path
+from typing import Any
 
 import bucket
 from faster_programs import paths
@@ -94,13 +96,19 @@ def decompressed(file: Path) -> bytes:
     return contents
 
 
-def pending_round(programs: Programs, table: str, stage: str) -> int | None:
-    """The id of the round that has begun, if it is of this stage."""
+def pending(programs: Programs, table: str) -> Any:
+    """The id and the round that has begun, or `None`."""
     history = records(programs, table) / "history"
     if not history.exists():
         return None
-    pending = json.loads(decompressed(history).split(b"\n", 1)[1])["pending"]
-    return pending["id"] if pending and pending["round"] and stage in pending["round"]["stage"] else None
+    begun = json.loads(decompressed(history).split(b"\n", 1)[1])["pending"]
+    return begun if begun and begun["round"] else None
+
+
+def pending_round(programs: Programs, table: str, stage: str) -> int | None:
+    """The id of the round that has begun, if it is of this stage."""
+    begun = pending(programs, table)
+    return begun["id"] if begun and stage in begun["round"]["stage"] else None
 
 
 def kill(programs: Programs, table: str, stage: str, folder: str) -> None:
@@ -139,7 +147,7 @@ def write_student(programs: Programs) -> None:
     ensure(predict(programs, "done/student.csv")["faster"]["proofs"], "the fixture needs a table with a proved student")
 
 
-def write_answered(programs: Programs) -> None:
+def write_answered(programs: Programs, tables: Iterable[str]) -> None:
     from pyarrow import parquet
 
     def cells(answer: str) -> dict[str, object]:
@@ -147,20 +155,26 @@ def write_answered(programs: Programs) -> None:
         return {"step": header["step"], "confidence": finding["classes"][0][1]}
 
     answered = {}
-    for table in ("half.csv", *STUDENT_TABLES):
+    for table in tables:
         files = records(programs, table).glob("answers/*.parquet")
         rows = (row for file in files for row in parquet.read_table(file).to_pylist())
         answered[table] = {row["file"]: cells(row["answer"]) for row in rows if row["kind"] == ANSWER_KIND}
     (programs.root / ANSWERED).write_text(json.dumps(answered, sort_keys=True))
 
 
+def delete_requests(programs: Programs) -> None:
+    """A request and the file `latest` name local paths. Each run writes its own."""
+    for requests in list((programs.root / "tables").rglob("requests")):
+        shutil.rmtree(requests)
+        requests.with_name("latest").unlink(missing_ok=True)
+
+
 def write(programs: Programs) -> None:
     """The programs' working directory must hold INPUTS."""
     (programs.root / MOVED).touch()
-    for step in (add_test_images, write_builds, write_pickles, write_tables, write_student, write_answered):
+    for step in (add_test_images, write_builds, write_pickles, write_tables, write_student):
         step(programs)
+    write_answered(programs, ("half.csv", *STUDENT_TABLES))
+    delete_requests(programs)
     for folder in ("data/reports", "data/logs", "crowd"):
         shutil.rmtree(programs.root / folder, ignore_errors=True)
-    # A request names local paths. Each run writes its own.
-    for requests in list((programs.root / "tables").rglob("requests")):
-        shutil.rmtree(requests)
