@@ -87,6 +87,11 @@ parts_hold! {
         work: 9, design: 14, hub: 3, python: 17, model: 9, data: 11, faster: 13, receipts: 6,
         tables: 9, proofs: 4, protection: 6, parquet: 1
     }
+    // The part `anew` runs in `in_an_empty_folder::joint`.
+    of_3ae3580c {
+        work: 9, design: 14, hub: 3, python: 18, model: 10, data: 11, faster: 13, receipts: 6,
+        tables: 9, protection: 6, parquet: 2, joint: 6, budgets: 3, killed: 3, truncated: 2, reuse: 4, heads: 2
+    }
 }
 
 fn assert_sequence_works(name: &str) {
@@ -110,7 +115,7 @@ macro_rules! sequences_work {
     };
 }
 
-sequences_work!(searches, design, model, faster, tables);
+sequences_work!(files, searches, design, model, faster, tables, joint);
 
 fn release_of(module: &str) -> &str {
     module.trim_start_matches("of_")
@@ -211,4 +216,35 @@ fn a_changed_answer_and_a_name_that_is_gone_are_found() {
     let broken: Vec<&str> = lines.filter_map(|line| line.strip_prefix("BROKEN ")).collect();
     assert_eq!(broken, [&changed[..], &gone].concat(), "{}", output.stderr);
     assert_eq!(output.code, Some(1));
+}
+
+#[test]
+fn a_field_that_is_gone_from_a_replayed_command_is_found() {
+    let sandbox = Sandbox::new();
+    let inspect = "files: imgcalc inspect inputs/spot.1x1-b8-k4-q50.ic";
+    let fields = format!("{inspect}\n    . format:string bytes:string gone:any\nfiles: imgcalc gone\n");
+    std::fs::create_dir(sandbox.path("changed")).unwrap();
+    std::fs::write(sandbox.path("changed/fields.txt"), fields).unwrap();
+
+    let arguments = ["changed/fields.txt", "--only=files"];
+    let output = run_script(&sandbox, plain_python(), "replay.py", &arguments);
+    let expected = [
+        "BROKEN files: the fields of its JSON have changed",
+        &format!("    changed {inspect}: .bytes has the type number instead of string"),
+        &format!("    changed {inspect}: .gone is gone"),
+        "    changed files: imgcalc gone: it was not run, or printed nothing",
+        "0 of 1 sequences work",
+    ];
+    let lines: Vec<&str> = output.stdout.lines().collect();
+    assert_eq!(lines, expected, "{}", output.stderr);
+    assert_eq!(output.code, Some(1));
+}
+
+#[test]
+fn the_comparison_of_fields_allows_what_varies_between_runs() {
+    let script = root().join("tests/releases/scripts/json_fields.py");
+    let printed = programs::run(plain_python().args(["-m", "doctest", "-v"]).arg(script))
+        .ok()
+        .stdout;
+    assert!(printed.contains("5 passed"), "{printed}");
 }

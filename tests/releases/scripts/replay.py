@@ -117,7 +117,7 @@ def tables(programs: Transcript) -> None:
 
 
 def joint(programs: Transcript) -> None:
-    """From 3ae3580c on. Only `find` has a budget that matters. The spec `tuned` limits its searches, so it always runs them all."""
+    """From 3ae3580c on. What `find` searches depends on the machine. The spec `tuned` has the budget to run all its searches."""
     joint_commands.unpack(joint_contents.INPUTS_ARCHIVE, programs.root, "done")
     ensure_kept([[], True], list(joint_programs.the_specs_run_as_new_builds(programs)))
     programs.describe("tuned")
