@@ -37,10 +37,12 @@ pub(super) fn scores_and_boxes<'a>(arrays: &[&'a Array]) -> Option<Vec<&'a Array
             return false;
         };
         // With four classes, the scores have the shape of boxes.
+        // DETR's four logits beside its boxes in shares must not pass for boxes in pixels beside probabilities.
+        let are_swapped = is_named(scores, &["box", "dets"]) || is_named(boxes, &["logit"]);
         let is_boxes = scores.shape != boxes.shape
             || is_named(boxes, &["box"])
             || is_named(scores, &["score", "conf", "prob"])
-            || !are_shares(boxes);
+            || !are_shares(boxes) && !are_swapped;
         scores.shape.len() == 3
             && scores.shape[1..].contains(&count)
             && is_boxes

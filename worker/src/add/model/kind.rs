@@ -360,6 +360,50 @@ mod tests {
     }
 
     #[test]
+    fn four_logits_are_not_taken_for_boxes() {
+        let settings = Settings {
+            names: Some(["a", "b", "c"].map(String::from).into()),
+            ..Settings::default()
+        };
+        let evidence = Evidence {
+            size: Size::square(640),
+            batch: 1,
+            file: b"",
+            is_rtdetr: false,
+            others: Vec::new(),
+        };
+        let logits = [-9.0, 3.0, -9.0, -9.0];
+        for (shares, others, values, kind, expected) in [
+            ("dets", "labels", logits, Kind::DetrSigmoid, ["labels", "dets"]),
+            (
+                "pred_boxes",
+                "logits",
+                logits,
+                Kind::Detr,
+                ["logits", "pred_boxes"],
+            ),
+            (
+                "box_scores",
+                "places",
+                [8.0, 8.0, 90.0, 90.0],
+                Kind::ScoredBoxes,
+                ["box_scores", "places"],
+            ),
+            ("a", "b", [8.0, 8.0, 90.0, 90.0], Kind::ScoredBoxes, ["a", "b"]),
+        ] {
+            let arrays = [(shares, [0.25; 4]), (others, values)].map(|(name, values)| Array {
+                name: name.into(),
+                shape: vec![1, 3, 4],
+                values: values.repeat(3),
+                element: Element::Float32,
+            });
+            let found = of(&arrays, &settings, &evidence).unwrap();
+            assert_eq!(found.kind, kind, "{shares}");
+            assert_eq!(found.outputs, expected);
+        }
+    }
+
+    #[test]
     fn the_usual_exports_are_recognised() {
         let kind = |outputs: &[(&str, &[usize])]| read(outputs, &Settings::default()).unwrap();
         assert_eq!(kind(&[("logits", &[1, 512])]), "classifier logits");
