@@ -1,8 +1,8 @@
 //! Gets a model as one ONNX file, and reads what its metadata says.
 
-use super::saved::Saved;
+use super::saved::{Saved, has_unrelated_config};
 use crate::python;
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, class_names, hub, local_files, nets};
 use imgcalc_infer::model::ModelSession;
@@ -232,7 +232,14 @@ fn read(path: &Path, base: &Base, source: &Source) -> anyhow::Result<(Bytes, Dig
     };
     let shown = printable_path(folder);
     // Where the libraries are installed, they also show what their code does beyond its settings.
-    let mut entry = python::describe(folder);
+    let is_unrelated = has_unrelated_config(folder);
+    let mut entry = if is_unrelated {
+        Err(anyhow!(
+            "it would take config.json for timm's, because of its `architecture`"
+        ))
+    } else {
+        python::describe(folder)
+    };
     if let Err(why) = &entry {
         origin = Digest::of(&bytes);
         let Saved { mut stated, problems } = Saved::read(folder, &source.settings);
@@ -248,12 +255,32 @@ fn read(path: &Path, base: &Base, source: &Source) -> anyhow::Result<(Bytes, Dig
             note!("warning: the settings in {shown} are not used, as when this work began: {problem:#}");
             return Ok((bytes.into(), Digest::of(b"")));
         }
+        if is_unrelated && stated.is_empty() {
+            return Ok(without_settings(bytes, base, source, &shown));
+        }
         stated.insert("is_read_here".into(), true.into());
         entry = Ok(metadata_entry(KEY, serde_json::to_string(&stated)?));
     }
     note!("using the settings in {shown}");
     bytes.extend(entry?);
     Ok((bytes.into(), origin))
+}
+
+/// An ONNX file beside an unrelated `config.json`. Earlier releases gave it the defaults of timm, and their work continues with those.
+fn without_settings(bytes: Vec<u8>, base: &Base, source: &Source, folder: &str) -> (Bytes, Digest) {
+    if let Ok(known) = nets::model_by_name(base, &source.name)
+        && let Ok(stored) = nets::load_model(base, &known.model.digest)
+        && stored.len() > bytes.len()
+        && stored.starts_with(&bytes)
+    {
+        note!(
+            "warning: the config.json in {folder} is not timm's, but the model keeps the preprocessing with which this work began; \
+             move that file away to start without it"
+        );
+        return (stored, known.origin);
+    }
+    note!("the config.json in {folder} has no settings of timm or transformers, and is not used");
+    (bytes.into(), Digest::of(b""))
 }
 
 fn has_settings(folder: &Path) -> bool {

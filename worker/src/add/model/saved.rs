@@ -30,7 +30,7 @@ impl Saved {
         let config = object(folder, "config.json");
         let known = config.as_ref().ok().and_then(Option::as_ref);
         let [geometry, colours] = match known {
-            Some(config) if config.contains_key("architecture") => processor::of_timm(config),
+            Some(config) if is_of_timm(config) => processor::of_timm(config),
             _ => match processor_file(folder) {
                 Ok(Some(saved)) => processor::of_transformers(&saved, known),
                 Ok(None) => [Ok(json!({})), Ok(json!({}))],
@@ -63,6 +63,18 @@ impl Saved {
         }
         saved
     }
+}
+
+/// Many programs write an `architecture`. timm adds its preprocessing, formerly at the top level.
+fn is_of_timm(config: &Object) -> bool {
+    let has_preprocessing = config.get("pretrained_cfg").is_some_and(Value::is_object)
+        || config.get("input_size").is_some_and(Value::is_array) && config.contains_key("crop_pct");
+    config.contains_key("architecture") && has_preprocessing
+}
+
+/// Whether the folder's `config.json` has an `architecture`, but is not timm's.
+pub(super) fn has_unrelated_config(folder: &Path) -> bool {
+    matches!(object(folder, "config.json"), Ok(Some(config)) if config.contains_key("architecture") && !is_of_timm(&config))
 }
 
 /// `None` if there is no such file.
@@ -163,4 +175,37 @@ fn answers(config: &Object) -> Value {
         stated["names"] = names.into();
     }
     stated
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_architecture_alone_does_not_get_the_preprocessing_of_timm() {
+        let folder = tempfile::tempdir().unwrap();
+        let read = |config: Value| {
+            std::fs::write(folder.path().join("config.json"), config.to_string()).unwrap();
+            let saved = Saved::read(folder.path(), &Settings::default());
+            assert!(saved.problems.is_empty(), "{config}");
+            (has_unrelated_config(folder.path()), saved.stated)
+        };
+        let unrelated = json!({"architecture": "ours", "model_type": "classifier", "input_size": 32});
+        assert_eq!(read(unrelated.clone()), (true, Object::new()));
+        for timm in [
+            json!({"architecture": "resnet18", "pretrained_cfg": {}}),
+            json!({"architecture": "resnet18", "input_size": [3, 32, 32], "crop_pct": 1.0}),
+        ] {
+            let (is_unrelated, stated) = read(timm);
+            assert!(!is_unrelated && stated.contains_key("mean"));
+        }
+
+        let processor = json!({"image_processor_type": "ViTImageProcessor", "size": 32});
+        std::fs::write(
+            folder.path().join("preprocessor_config.json"),
+            processor.to_string(),
+        )
+        .unwrap();
+        assert_eq!(read(unrelated).1, read(json!({"model_type": "vit"})).1);
+    }
 }
