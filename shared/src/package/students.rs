@@ -47,6 +47,24 @@ pub struct Students {
     pub calibrations: Vec<Calibration>,
 }
 
+/// See [`Package::shown`].
+#[derive(Serialize)]
+struct ShownPackage {
+    #[serde(flatten)]
+    rest: Package,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    students: Option<ShownStudents>,
+}
+
+#[derive(Serialize)]
+struct ShownStudents {
+    deferred: Vec<Vec<u16>>,
+    watched: Vec<(u16, f32)>,
+    protected: Vec<(u16, f64)>,
+    #[serde(flatten)]
+    rest: Students,
+}
+
 #[derive(Clone, PartialEq, Message)]
 struct Attached {
     #[prost(bytes = "vec", repeated, tag = "1000")]
@@ -76,6 +94,16 @@ impl Students {
     pub fn files(file: &[u8]) -> Result<Vec<Vec<u8>>, BadPackage> {
         let attached = Attached::decode(file).map_err(|error| BadPackage::Invalid(error.to_string()))?;
         Ok(attached.files)
+    }
+
+    /// Whether clients of version 0.3.0 know all its fields. They refuse any other.
+    fn suit_first_clients(&self) -> bool {
+        self.deferred.is_empty()
+            && self.watched.is_empty()
+            && self.protected.is_empty()
+            && !self.scaled_jpeg
+            && self.recall.is_none()
+            && self.calibrations.is_empty()
     }
 
     pub(super) fn check(&self, package: &Package) -> Result<(), String> {
@@ -163,6 +191,31 @@ impl Students {
 }
 
 impl Package {
+    /// The description as programs get it, in which the students' lists of classes are present even if they are empty. The file leaves
+    /// those out, because released hosts refuse a file that they would not write byte for byte.
+    pub fn shown(&self) -> impl Serialize + use<> {
+        self.shown_if(true)
+    }
+
+    /// The same for a host's clients, some of which would refuse the lists.
+    pub fn shown_to_clients(&self) -> impl Serialize + use<> {
+        self.shown_if(!self.students.as_ref().is_some_and(Students::suit_first_clients))
+    }
+
+    fn shown_if(&self, has_lists: bool) -> ShownPackage {
+        let mut rest = self.clone();
+        let students = rest
+            .students
+            .take_if(|_| has_lists)
+            .map(|mut rest| ShownStudents {
+                deferred: std::mem::take(&mut rest.deferred),
+                watched: std::mem::take(&mut rest.watched),
+                protected: std::mem::take(&mut rest.protected),
+                rest,
+            });
+        ShownPackage { rest, students }
+    }
+
     /// The description of a model's package, without names, students and what was measured.
     pub fn of_model(
         model: &Model,
@@ -222,5 +275,33 @@ impl Package {
             );
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn programs_see_the_lists_of_classes_that_the_file_leaves_out() {
+        let digest = Digest::of(b"");
+        let first = json!({"keeps": [2], "threshold": 0.5, "changes_max": 0.01, "takes_converted": false});
+        let mut package: Package = serde_json::from_value(json!({
+            "name": "n", "format": "1x1-b8-k4-q20", "size": {"height": 8, "width": 8}, "channels": 1, "classes": [],
+            "accuracy": 0, "images": 0, "dataset": digest, "task": digest, "students": first,
+        }))
+        .unwrap();
+        assert_eq!(json!(package)["students"], first);
+        assert_eq!(json!(package.shown_to_clients()), json!(package));
+        assert_eq!(json!(package.shown())["students"]["protected"], json!([]));
+
+        package.students.as_mut().unwrap().protected.push((1, 0.75));
+        let text = serde_json::to_string(&package.shown_to_clients()).unwrap();
+        assert!(
+            text.contains(r#""deferred":[],"watched":[],"protected":[[1,0.75]]"#),
+            "{text}"
+        );
+        assert_eq!(serde_json::from_str::<Package>(&text).unwrap(), package);
     }
 }

@@ -161,7 +161,7 @@ impl PyPredictor {
 
     /// As JSON.
     fn package(&self) -> PyResult<String> {
-        serde_json::to_string(self.predictor.package()).map_err(data_error)
+        serde_json::to_string(&self.predictor.package().shown()).map_err(data_error)
     }
 
     /// As JSON; `None` without students.

@@ -114,7 +114,8 @@ impl GrpcInferenceService for Service {
             platform: PLATFORM.into(),
             inputs,
             outputs,
-            package: serde_json::to_string(package).map_err(|error| Status::internal(error.to_string()))?,
+            package: serde_json::to_string(&package.shown_to_clients())
+                .map_err(|error| Status::internal(error.to_string()))?,
         }))
     }
 

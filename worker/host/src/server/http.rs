@@ -134,7 +134,7 @@ async fn metadata(State(nets): State<Arc<Nets>>, Path(Model { name, version }): 
         "platform": PLATFORM,
         "inputs": inputs,
         "outputs": outputs,
-        "package": served.package,
+        "package": served.package.shown_to_clients(),
     })))
 }
 
