@@ -212,6 +212,35 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
 }
 
 #[test]
+fn the_status_of_a_conversion_has_the_fields_of_a_search() {
+    let (sandbox, spec) = prepared();
+    let mut group = Group::new(&sandbox, 1, &[]);
+    group.start();
+    group.start_worker("w1", &[]);
+    group.wait_for_worker("w1");
+    group.ask(&["submit", &spec, "--wait"]).ok();
+    let search = group.ask(&words("status --json")).json();
+    group
+        .ask(&words("convert photos --like small --as jpeg-75 --out files"))
+        .ok();
+
+    let latest = group.ask(&words("status --json")).json();
+    assert_eq!(latest["kind"], "conversion");
+    assert_eq!(latest["latest_search"], search["build"]);
+    assert_eq!(latest["chain"], search["chain"]);
+    let named = group
+        .ask(&["status", latest["build"].as_str().unwrap(), "--json"])
+        .json();
+    for field in search.as_object().unwrap().keys() {
+        assert!(latest.get(field).and(named.get(field)).is_some(), "{field}");
+    }
+    for field in ["missing", "quarantined", "chain"] {
+        assert_eq!(named[field], serde_json::json!([]), "{field}");
+    }
+    group.end();
+}
+
+#[test]
 fn archives_in_a_store_are_read_only_as_far_as_needed() {
     let sandbox = Sandbox::new();
     class_folders(&sandbox.path("photos"), 300, ImageFormat::Bmp);

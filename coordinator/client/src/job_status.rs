@@ -2,6 +2,7 @@
 
 use crate::control::NOT_RUNNING;
 use crate::progress::{Cost, worker_warnings};
+use crate::status::refusal;
 use crate::units::{grouped, time_left};
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{FailedAttempt, JobView, RunningAttempt, TaskAttempts};
@@ -18,6 +19,9 @@ pub struct JobStatus {
     pub state: String,
     /// Why it has failed or stopped.
     pub reason: Option<String>,
+    /// As for a search: why it cannot be done, and why it has ended without a result.
+    refused: Option<String>,
+    missing: Vec<String>,
     source: String,
     out: String,
     pub step: String,
@@ -59,6 +63,8 @@ impl JobStatus {
             kind: view.job.kind(),
             state: view.phase.to_string(),
             reason: view.phase.reason().map(String::from),
+            refused: refusal(&view.phase).map(String::from),
+            missing: view.phase.reason().into_iter().map(String::from).collect(),
             source: view.job.source().into(),
             out: view.job.out().into(),
             step: match view.phase {

@@ -1,10 +1,11 @@
 //! `imgcalc status`: shows the progress of a build.
 
+mod job;
+
 use crate::show::answer::{LEARNED_NOTHING, doubt};
 use crate::show::output::{self, Output};
-use crate::show::{budgets, embedding, job, lead, net_search, progress, trials};
+use crate::show::{budgets, embedding, lead, net_search, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
-use imgcalc_client::job_status::JobStatus;
 use imgcalc_client::missing_worker::waits_for;
 use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, warnings};
 use imgcalc_client::source::Source;
@@ -13,7 +14,6 @@ use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::{BuildView, TaskAttempts};
-use imgcalc_planning::build::BuildId;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
 use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_program::printable;
@@ -36,7 +36,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let mut source = target.source().await?;
     let build = source.find_any(arguments.build.as_deref()).await?;
     if build.job.is_some() {
-        return show_job(&arguments, &build.id, source).await;
+        return job::show(&arguments, &build.id, source).await;
     }
     let view = source.view(&build.id).await?;
     let plan = view.plan();
@@ -131,17 +131,6 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
                 String::new()
             },
         ])
-    })
-}
-
-async fn show_job(arguments: &Args, id: &BuildId, mut source: Source) -> anyhow::Result<()> {
-    let view = source.job_view(id, arguments.tasks).await?;
-    let mut status = JobStatus::new(&view, matches!(source, Source::Running(_)));
-    status.group_warning = source.group_warning().await;
-    status.attempts = arguments.tasks.then_some(view.attempts);
-    arguments.output.print(&status, |status| {
-        let tasks = status.attempts.as_deref().map(attempts);
-        output::sections([job::status_text(status), tasks.unwrap_or_default()])
     })
 }
 
