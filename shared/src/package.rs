@@ -64,6 +64,7 @@ pub struct Package {
     /// Class names, in the order of the net's outputs.
     pub classes: Vec<String>,
     /// Share of the test images that the net classified correctly. Validation images are used if there are no test images.
+    /// For the last step of a deployment, it includes the answers of the steps that [`Package::first`] leads to.
     pub accuracy: f64,
     /// Number of images on which the accuracy was measured.
     pub images: u32,

@@ -2,7 +2,8 @@
 //!
 //! Like finalists, the candidates are compared with one reference, in an order that does not depend on the labels: the last net
 //! alone, then with early steps that answer more and more of the images. Testing stops at the first that does not hold. So all
-//! losses together exceed the limit in at most 5 % of deployments.
+//! losses together exceed the limit in at most 5 % of deployments. Requiring the same against a second reference keeps that
+//! bound for each.
 
 use super::cascade::Cascade;
 use super::paired::{Paired, Z};

@@ -1,4 +1,7 @@
 //! What the format, incremental inference and int8 each save and lose, and whether they may be used.
+//!
+//! They must keep the limit against the net that is being deployed, alone and in floats. If its confirmation had a limit on the loss,
+//! they must also keep the limit against the reference. Neither implies the other: the net may be better or worse than the reference.
 
 use super::confirmed_answers;
 use crate::build::Build;
@@ -25,6 +28,8 @@ const VALIDATION_IMAGES: u32 = 2000;
 pub struct LossLimit {
     /// The answers of the confirmation's reference. Without them, the deployed net in floats is the reference.
     jpeg: Option<Answers>,
+    /// Whether the limit also applies against those answers. A search for the best net within a time promises nothing about them.
+    covers_reference: bool,
     pub images: Subset,
     /// Other images, for choosing the steps.
     pub validation: Subset,
@@ -42,6 +47,8 @@ pub struct Levers {
     /// What the differences are from.
     pub reference: Storage,
     pub lose: f64,
+    /// Whether that limit applies against the confirmation's reference. It always does against the deployed net.
+    pub lose_covers_reference: bool,
     /// What the last step reads, and its place in the order.
     pub input: Storage,
     #[serde(skip)]
@@ -78,6 +85,9 @@ pub struct Row {
     /// The accuracy minus the reference's, and the one-sided 95 % bound of that.
     pub difference: Option<f64>,
     pub difference_low: Option<f64>,
+    /// The same two against the net that was asked for, alone and in floats. `None` for that net, and for the reference.
+    pub difference_from_net: Option<f64>,
+    pub difference_from_net_low: Option<f64>,
 }
 
 /// Packages that answer one after the other, compared with the last one alone.
@@ -91,25 +101,28 @@ pub struct Effect {
     pub threshold: f32,
     /// Share of images that the early ones answer, 0 to 1.
     pub sure: f64,
-    accuracy: f64,
-    accuracy_alone: f64,
+    pub accuracy: f64,
+    pub accuracy_alone: f64,
     /// Bytes sent per image.
     bytes: f64,
     bytes_alone: f64,
 }
 
 impl LossLimit {
-    /// `confirmation` is the one that the deployed net comes from.
+    /// `confirmation` is the one that the deployed net comes from. `has_levers` says whether accuracy may be traded for time;
+    /// without that, a given `lose` can only be meant against the reference.
     pub fn new(
         build: &Build,
         results: &impl Results,
         confirmation: Option<&Confirmation>,
         manifest: &Manifest,
         lose: Option<f64>,
+        has_levers: bool,
     ) -> LossLimit {
         match confirmation.zip(build.confirmation()) {
             Some((found, request)) => LossLimit {
                 jpeg: confirmed_answers(build, results, found.reference.task),
+                covers_reference: !found.is_within_time() || !has_levers && lose.is_some(),
                 images: request.images,
                 validation: request.search_images,
                 groups: Vec::new(),
@@ -118,6 +131,7 @@ impl LossLimit {
             },
             None => LossLimit {
                 jpeg: None,
+                covers_reference: false,
                 images: Subset::first(0, 0, manifest.splits.test),
                 validation: Subset::first(0, manifest.splits.validation.min(VALIDATION_IMAGES), 0),
                 measure: build.scratch.measure,
@@ -129,6 +143,16 @@ impl LossLimit {
 
     pub fn accuracy(&self, answers: &Answers) -> f64 {
         Score::of(&[answers], self.measure).accuracy
+    }
+
+    fn against<'a>(&'a self, reference: &'a Answers) -> Check<'a> {
+        Check {
+            reference,
+            measure: self.measure,
+            images: self.images.total(),
+            groups: &self.groups,
+            lose: self.lose,
+        }
     }
 }
 
@@ -173,13 +197,15 @@ pub fn steps(
     .ok_or(fastest)
 }
 
-/// The packages of an order, against the reference.
+/// The packages of an order, against the reference and against the net that was asked for.
 struct Comparison<'a> {
     order: &'a Order,
     delivery: &'a Delivery,
     limit: &'a LossLimit,
-    /// `None` if nothing was tested.
-    check: Option<Check<'a>>,
+    /// Against the confirmation's reference; `None` without one.
+    reference: Option<Check<'a>>,
+    /// Against that net in floats; `None` if nothing was tested.
+    net: Option<Check<'a>>,
 }
 
 impl Levers {
@@ -194,22 +220,13 @@ impl Levers {
         let last = steps.last().copied().unwrap_or(0);
         let input = order.nets[last].storage;
         let files = Storage::Files(order.reference);
-        let check = limit
-            .jpeg
-            .as_ref()
-            .or(delivery.packages[0][0].answers.as_ref())
-            .map(|reference| Check {
-                reference,
-                measure: limit.measure,
-                images: limit.images.total(),
-                groups: &limit.groups,
-                lose: limit.lose,
-            });
+        let of_net = delivery.packages[0][0].answers.as_ref();
         let comparison = Comparison {
             order,
             delivery,
             limit,
-            check,
+            reference: limit.jpeg.as_ref().map(|answers| limit.against(answers)),
+            net: of_net.map(|answers| limit.against(answers)),
         };
         let of_files = delivery.reference.iter().enumerate().map(|(precision, cost)| {
             comparison.row(
@@ -231,18 +248,14 @@ impl Levers {
                 order.nets[0].storage
             },
             lose: limit.lose,
+            lose_covers_reference: limit.covers_reference && limit.jpeg.is_some(),
             input,
             last,
             cascade: None,
             verdict: Verdict::Holds,
         };
-        if levers
-            .rows
-            .last()
-            .and_then(|row| row.difference_low)
-            .is_some_and(|low| low <= -limit.lose)
-            && (input != files || order.precisions.len() > 1)
-        {
+        let is_reference_itself = input == files && order.precisions.len() == 1;
+        if levers.exceeds_against_net() || levers.exceeds_against_reference() && !is_reference_itself {
             if last > 0 || order.precisions.contains(&Precision::Int8) {
                 levers.verdict = Verdict::Refused;
                 return levers;
@@ -255,17 +268,34 @@ impl Levers {
         }
         levers
     }
+
+    /// Whether the last row may lose too much against the net that was asked for.
+    pub fn exceeds_against_net(&self) -> bool {
+        self.exceeds(|row| row.difference_from_net_low)
+    }
+
+    fn exceeds_against_reference(&self) -> bool {
+        self.lose_covers_reference && self.exceeds(|row| row.difference_low)
+    }
+
+    fn exceeds(&self, bound: fn(&Row) -> Option<f64>) -> bool {
+        self.rows
+            .last()
+            .and_then(bound)
+            .is_some_and(|low| low <= -self.lose)
+    }
 }
 
 impl Comparison<'_> {
     /// `precision` is a place in the order's list.
     fn row(&self, input: Storage, precision: usize, cost: &Cost, answers: Option<&Answers>) -> Row {
-        let compared = self
-            .check
-            .as_ref()
-            .zip(answers)
-            .filter(|(check, answers)| !std::ptr::eq(check.reference, *answers));
-        let paired = compared.map(|(check, answers)| check.paired(answers));
+        let is_reference_of =
+            |check: &Check| answers.is_some_and(|answers| std::ptr::eq(check.reference, answers));
+        let compare =
+            |check: Option<&Check>| Some(check.filter(|check| !is_reference_of(check))?.paired(answers?));
+        let paired = compare(self.reference.as_ref().or(self.net.as_ref()));
+        let is_reference = self.reference.as_ref().is_some_and(is_reference_of);
+        let with_net = compare(self.net.as_ref().filter(|_| !is_reference));
         let speedup = |precision: usize| ratio(self.delivery.reference.get(precision)?, cost);
         Row {
             input,
@@ -279,6 +309,17 @@ impl Comparison<'_> {
             accuracy: answers.map(|answers| self.limit.accuracy(answers)),
             difference: paired.as_ref().map(|paired| paired.difference),
             difference_low: paired.map(|paired| paired.bounds()[0]),
+            difference_from_net: with_net.as_ref().map(|paired| paired.difference),
+            difference_from_net_low: with_net.map(|paired| paired.bounds()[0]),
+        }
+    }
+
+    /// The lowest confidence at which the early steps keep every limit. Each limit also holds at all higher ones that were tried.
+    fn threshold(&self, cascade: &Cascade) -> Option<f32> {
+        let against_net = self.net.as_ref()?.threshold(cascade)?;
+        match self.reference.as_ref().filter(|_| self.limit.covers_reference) {
+            Some(check) => Some(check.threshold(cascade)?.max(against_net)),
+            None => Some(against_net),
         }
     }
 
@@ -303,7 +344,7 @@ impl Comparison<'_> {
             .map(cascade)
             .collect::<Option<_>>()?;
         let deployed = cascades.len() - 1;
-        let threshold = self.check.as_ref()?.threshold(&cascades[deployed])?;
+        let threshold = self.threshold(&cascades[deployed])?;
         let cost = |precision: usize| {
             let costs: Vec<&Cost> = steps.iter().map(|&net| &packages[net][precision].cost).collect();
             together(

@@ -74,8 +74,8 @@ pub(crate) struct Args {
     /// The numbers that the net computes with. int8 is faster on a CPU, and is calibrated on training images.
     #[arg(long, default_value = "float32")]
     precision: PrecisionArg,
-    /// Maximum loss of accuracy due to --incremental, --precision and a confirmed format together. The limit holds with 95 %
-    /// certainty [default: that of the confirmation, or else 1%].
+    /// Maximum loss of accuracy due to --incremental and --precision together, against the net without them. After a confirmation
+    /// with such a limit, it applies against the reference too. It holds with 95 % certainty [default: that of the confirmation, or else 1%].
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
     lose: Option<f64>,
     /// The type of the package's input. TensorRT needs float32.
@@ -155,6 +155,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         confirmation.as_ref(),
         &manifest,
         arguments.lose,
+        arguments.has_levers(),
     );
     if let Some(groups) = &manifest.groups {
         limit.groups =
@@ -244,10 +245,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         bail!("--latency {allowed}: even the fastest net takes {fastest}, so nothing was written")
     })?;
     let levers = Levers::judge(&order, &delivery, &limit, &steps, !arguments.steps.is_empty());
-    let has_no_limit = confirmation.as_ref().is_some_and(|found| found.is_within_time())
-        && !arguments.has_levers()
-        && arguments.lose.is_none();
-    if levers.verdict != Verdict::Holds && !has_no_limit {
+    if levers.verdict != Verdict::Holds {
         object(&levers)?;
     }
     if arguments.incremental && levers.cascade.is_none() {
@@ -426,7 +424,15 @@ fn check_provable(limit: &LossLimit, dataset: &str) -> anyhow::Result<()> {
 
 /// Says that the last row does not hold.
 fn object(levers: &Levers) -> anyhow::Result<()> {
-    let loses = format!("may lose more than the {} allowed", percent(Some(levers.lose)));
+    let against = if levers.exceeds_against_net() {
+        "the whole net in floats"
+    } else {
+        "the reference"
+    };
+    let loses = format!(
+        "may lose more than the {} allowed against {against}",
+        percent(Some(levers.lose))
+    );
     if levers.verdict == Verdict::Doubtful {
         note!("warning: the net on {} {loses}", levers.input);
         return Ok(());
@@ -437,7 +443,10 @@ fn object(levers: &Levers) -> anyhow::Result<()> {
         "the best net within --latency reads {}, and {loses}, so nothing was written; raise --latency or --lose",
         levers.input
     );
-    anyhow::bail!(
-        "in int8, the net {loses}, so nothing was written; raise --lose, choose a denser format, or leave --precision out"
-    )
+    let denser = if levers.exceeds_against_net() {
+        ""
+    } else {
+        "choose a denser format, "
+    };
+    bail!("in int8, the net {loses}, so nothing was written; raise --lose, {denser}or leave --precision out")
 }

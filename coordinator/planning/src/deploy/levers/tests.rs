@@ -25,18 +25,25 @@ fn cost(bytes: f64, time_us: f64) -> Cost {
 
 /// The format loses 0.6 points against a perfect net on JPEG files, and the first net 20.
 fn judged(is_confirmed: bool, wrong_in_int8: u32) -> Levers {
-    delivered(is_confirmed, wrong_in_int8).0
+    delivered(is_confirmed.then_some(0), true, wrong_in_int8, &[1, 0]).0
 }
 
-fn delivered(is_confirmed: bool, wrong_in_int8: u32) -> (Levers, Delivery) {
+fn delivered(
+    wrong_in_reference: Option<u32>,
+    covers_reference: bool,
+    wrong_in_int8: u32,
+    steps: &[usize],
+) -> (Levers, Delivery) {
     let (digest, images) = (Digest::of(b""), Subset::first(0, 0, IMAGES));
     let package = json!({
         "name": "n", "format": "1x1-b8-k4-q20", "size": {"height": 8, "width": 8}, "channels": 1, "classes": [],
         "accuracy": 0, "images": 0, "dataset": digest, "task": digest,
     });
+    let net =
+        json!({"package": package, "net": {"name": "resnet18"}, "storage": "1x1-b8-k4-q20", "weights": []});
     let order = serde_json::from_value(json!({
         "base": "", "precisions": ["float32", "int8"], "images": images, "validation": images, "reference": "jpeg-75",
-        "nets": [{"package": package, "net": {"name": "resnet18"}, "storage": "1x1-b8-k4-q20", "weights": []}],
+        "nets": [net, net],
     }));
     let measured = |wrong, cost| Measured {
         file: "".into(),
@@ -62,20 +69,21 @@ fn delivered(is_confirmed: bool, wrong_in_int8: u32) -> (Levers, Delivery) {
         unconverted: Some(cost(900.0, 150.0)),
     };
     let limit = LossLimit {
-        jpeg: is_confirmed.then(|| answers(0)),
+        jpeg: wrong_in_reference.map(answers),
+        covers_reference,
         groups: Vec::new(),
         validation: images,
         images,
         measure: Measure::default(),
         lose: 0.01,
     };
-    let levers = Levers::judge(&order.unwrap(), &delivery, &limit, &[1, 0], false);
+    let levers = Levers::judge(&order.unwrap(), &delivery, &limit, steps, false);
     (levers, delivery)
 }
 
 #[test]
 fn the_gain_counts_reading_on_both_sides_and_keeps_packing_apart() {
-    let (levers, delivery) = delivered(true, 70);
+    let (levers, delivery) = delivered(Some(0), true, 70, &[1, 0]);
     let read_times = ReadTimes {
         reference_us: 100.0,
         deployed_us: 100.0,
@@ -117,4 +125,28 @@ fn the_format_is_not_credited_with_the_gain_of_int8() {
         (effect.sure, effect.bytes.round(), effect.accuracy),
         (0.8, 200.0, 0.993)
     );
+}
+
+#[test]
+fn a_weak_reference_lets_no_lever_spend_the_lead_of_the_net() {
+    for covers_reference in [false, true] {
+        let judged = |wrong_in_int8, steps| delivered(Some(9_400), covers_reference, wrong_in_int8, steps).0;
+        let levers = judged(70, &[1, 0]);
+        let deployed = levers.rows.last().unwrap();
+        assert!(deployed.incremental && deployed.difference > Some(0.9));
+        assert!(deployed.difference_from_net_low > Some(-0.01), "{deployed:?}");
+        assert_eq!(levers.cascade.unwrap().accuracy, 0.993);
+        assert_eq!(judged(300, &[1, 0]).verdict, Verdict::Refused);
+        // A limit on the latency has left only the small net.
+        assert_eq!(judged(70, &[1]).verdict, Verdict::Refused);
+    }
+}
+
+#[test]
+fn a_better_reference_limits_the_levers_only_if_the_build_has_promised_that() {
+    let judged = |covers_reference| delivered(Some(0), covers_reference, 120, &[1, 0]).0;
+    assert_eq!(judged(true).verdict, Verdict::Refused);
+    let levers = judged(false);
+    assert_eq!(levers.verdict, Verdict::Holds);
+    assert!(levers.cascade.is_some() && !levers.lose_covers_reference);
 }

@@ -28,6 +28,13 @@ pub(super) fn all(
             package.accuracy = limit.accuracy(answers);
             package.images = limit.images.total();
         }
+        // Clients take the early steps that a package names.
+        if let Some(effect) = &levers.cascade
+            && net == levers.last
+            && package.first.is_some()
+        {
+            package.accuracy = effect.accuracy;
+        }
         let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
         write(package, &bytes, out)
     };

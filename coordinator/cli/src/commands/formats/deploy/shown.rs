@@ -9,7 +9,7 @@ use imgcalc_planning::deploy::levers::{Effect, Levers, Row};
 use imgcalc_program::note;
 use imgcalc_shared::package::{Package, Precision};
 use imgcalc_shared::task::{Files, Input, Storage};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::path::PathBuf;
 
 /// A package that was written.
@@ -17,9 +17,14 @@ use std::path::PathBuf;
 pub(super) struct File {
     pub(super) file: PathBuf,
     pub(super) bytes: u64,
+    #[serde(serialize_with = "shown_package")]
     pub(super) package: Package,
     /// The file with the package's codebook; `None` if the package was written to a pipe or a device.
     pub(super) codebook: Option<PathBuf>,
+}
+
+fn shown_package<S: Serializer>(package: &Package, serializer: S) -> Result<S::Ok, S::Error> {
+    package.shown().serialize(serializer)
 }
 
 #[derive(Serialize)]
@@ -71,7 +76,17 @@ impl Shown {
             package,
             codebook,
         } = &self.last;
-        let images = format!("{} of {} images", percent(Some(package.accuracy)), package.images);
+        let mut images = format!("{} of {} images", percent(Some(package.accuracy)), package.images);
+        if let Some(Incremental { effect, .. }) = &self.incremental {
+            images += &if package.first.is_some() {
+                format!(
+                    "; {} without the early steps",
+                    percent(Some(effect.accuracy_alone))
+                )
+            } else {
+                format!("; {} with the early steps", percent(Some(effect.accuracy)))
+            };
+        }
         let (used, all) = (self.train_images, self.train_images_available);
         let trained = if used < all {
             format!("{used} of {all} training images; --all-images uses them all")
@@ -152,6 +167,12 @@ pub(super) fn table(levers: &Levers) -> String {
     let times = |factor: f64| format!("{factor:.1}×");
     let points = |share: f64| format!("{:+.2}", 100.0 * share);
     let column = |cell: &dyn Fn(&Row) -> Option<String>| Vec::from_iter(levers.rows.iter().map(cell));
+    // Otherwise, the first two columns of differences are already from the net.
+    let has_other_reference = levers
+        .rows
+        .iter()
+        .any(|row| row.difference != row.difference_from_net);
+    let from_net = |share: Option<f64>| share.filter(|_| has_other_reference).map(points);
     let mut columns = vec![
         ("served on", column(&|row| Some(row_name(row)))),
         (
@@ -170,6 +191,8 @@ pub(super) fn table(levers: &Levers) -> String {
         ),
         (">difference", column(&|row| row.difference.map(points))),
         (">at worst", column(&|row| row.difference_low.map(points))),
+        (">from the net", column(&|row| from_net(row.difference_from_net))),
+        (">at worst", column(&|row| from_net(row.difference_from_net_low))),
     ];
     columns.retain(|(_, cells)| cells.iter().any(Option::is_some));
     let headings = Vec::from_iter(columns.iter().map(|(heading, _)| *heading));
@@ -191,10 +214,20 @@ pub(super) fn table(levers: &Levers) -> String {
     }
     if headings.contains(&">difference") {
         let reference = name(levers.reference);
-        text += &format!(
-            "\nDifferences are in points from {reference}; the limit for the last row is {}.",
-            points(-levers.lose)
-        );
+        let limit = format!("the limit for the last row is {}", points(-levers.lose));
+        text += &format!("\nDifferences are in points from {reference}");
+        text += &if headings.contains(&">from the net") {
+            let which = if levers.lose_covers_reference {
+                "both"
+            } else {
+                "the net"
+            };
+            format!(", and from the whole net in floats; {limit} against {which}.")
+        } else if levers.lose_covers_reference || !has_other_reference {
+            format!("; {limit}.")
+        } else {
+            ".".into()
+        };
     }
     text
 }
