@@ -21,6 +21,7 @@ mod places;
 mod plan;
 mod receipt;
 mod recipe;
+mod reread;
 mod reuse;
 mod run;
 mod shard;

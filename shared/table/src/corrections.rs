@@ -10,9 +10,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The version of the rows that this release computes. Those of 0.4 have the version 0.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 /// From this version on, an answer has the time and the place of its image, if its file was read.
 pub const CAPTURES_FROM: u32 = 2;
+/// From this version on, the end of a shard shows that the whole file is accounted for.
+pub const WHOLE_SHARDS_FROM: u32 = 3;
 /// The number of objects that version 0 kept of an image.
 const EARLIER_OBJECTS_MAX: usize = 300;
 

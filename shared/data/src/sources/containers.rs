@@ -3,6 +3,8 @@
 //! Nothing is unpacked under its own name, so no path in an archive can lead anywhere. Zip files and plain tar files are read
 //! in place. The others cannot be read in a random order, so their images pass through a [`Spool`]. A reader that takes
 //! the images in the order of their container needs neither a list nor a spool: see [`stream`].
+//!
+//! Every reader goes to the end of its file. If members may be missing, it fails, or names the container as skipped.
 
 mod parquet;
 mod read_ahead;
@@ -45,6 +47,7 @@ const START_BYTES: u64 = 512;
 
 /// Reasons for which a member or a container cannot be used.
 const LINK: &str = "it is a link or a special file in an archive";
+const NAMED_AS_FOLDER: &str = "it has data, but its archive names it like a folder";
 const LEADS_OUT: &str = "its path leads out of the archive";
 const TRUNCATED: &str = "it is truncated; download it again";
 
@@ -90,8 +93,18 @@ impl Format {
 /// A file in an archive: its path, and its bytes or why it is left out.
 type Member = (Vec<u8>, Result<Blob, &'static str>);
 
+/// What a zip or tar file holds.
+#[derive(Default)]
+struct Listing {
+    members: Vec<Member>,
+    /// Why further members may be missing, whose names are not known.
+    gap: Option<String>,
+    /// Whether the file consists of several archives.
+    is_joined: bool,
+}
+
 enum Contents {
-    Members(Vec<Member>),
+    Members(Listing),
     Rows(Rows),
 }
 
@@ -158,7 +171,16 @@ pub fn open(
             findings.notes.add("containers that are read", &container.name);
             container.part = part.or(container.part);
             match contents {
-                Contents::Members(members) => add_members(scan, &container, members, is_alone)?,
+                Contents::Members(listing) => {
+                    if let Some(why) = listing.gap {
+                        findings
+                            .warnings
+                            .add("archives of which a part may be missing", &container.name);
+                        scan.skip(container.name.clone(), why);
+                    }
+                    scan.has_joined_archives |= listing.is_joined;
+                    add_members(scan, &container, listing.members, is_alone)?;
+                }
                 Contents::Rows(mut rows) => {
                     let first = scan.images.len();
                     for (name, blob) in std::mem::take(&mut rows.images) {
@@ -245,6 +267,11 @@ fn add_members(
 fn member_path(stored: &[u8]) -> String {
     let slashes = stored.iter().map(|&byte| if byte == b'\\' { b'/' } else { byte });
     printable(Vec::from_iter(slashes))
+}
+
+/// The same for all spellings of a member's path.
+fn plain_path(stored: &[u8]) -> String {
+    joined([&*member_path(stored)])
 }
 
 fn is_hidden(path: &str) -> bool {
@@ -341,18 +368,18 @@ impl Opener<'_> {
             room.unpack(container.blob.bytes)?;
             Ok(Arc::new(self.spool.keep(&mut packed(), container.blob.bytes)?))
         };
-        let members = match Format::of(&container.name, &start)? {
+        let listing = match Format::of(&container.name, &start)? {
             Format::Parquet => return Ok(Contents::Rows(parquet::rows(&seekable()?, self, room)?)),
             Format::Tar if tar::has_magic(&start) && self.sampled.contains_key(&container.name) => {
                 tar::unpacked(container.blob.reader().in_blocks(1 << 20), self, room)
             }
             Format::Tar => tar::in_place(&seekable()?, self, room),
-            Format::Zip => zip::members(&seekable()?, room, |files| self.go_on(files)),
+            Format::Zip => zip::list(&seekable()?, room, |files| self.go_on(files)),
             format @ (Format::GzipTar | Format::ZstdTar) => {
                 tar::unpacked(format.decompress(packed())?, self, room)
             }
         };
-        members.map(Contents::Members)
+        listing.map(Contents::Members)
     }
 
     /// Fails if the import was stopped, or if a container has too many files.

@@ -134,6 +134,8 @@ pub struct Scan {
     pub links: Vec<std::path::PathBuf>,
     /// Whether the source is one file, whose name then says nothing about its contents.
     pub is_file: bool,
+    /// Whether a container that has been opened consists of several archives.
+    pub has_joined_archives: bool,
     pub store: Option<Arc<Store>>,
     pub budget: Arc<Budget>,
 }

@@ -310,6 +310,21 @@ fn parquet_files_give_boxes_and_file_names() {
 }
 
 #[test]
+fn joined_parquet_files_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("all.parquet");
+    let file = |labels: &[i64]| {
+        parquet(&path, labels);
+        std::fs::read(&path).unwrap()
+    };
+    let last = file(&[0, 1, 0, 1]);
+    for first in [last.clone(), file(&[1, 0]), last[..last.len() - 9].to_vec()] {
+        write(&path, &[first, last.clone()].concat());
+        assert_eq!(fault(&path, "", "refused", "several Parquet files"), None);
+    }
+}
+
+#[test]
 fn forms_that_cannot_be_read_are_named() {
     let cases = [
         ("a.rar", "Rar!", "unpack them"),

@@ -18,6 +18,7 @@ mod data_containers;
 mod data_folders;
 mod data_idx;
 mod data_import;
+mod data_joined;
 mod data_kept_splits;
 mod data_loader;
 mod data_meaning;

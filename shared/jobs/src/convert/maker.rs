@@ -138,7 +138,8 @@ impl<'a> Maker<'a> {
                     objects.is_some(),
                 )
             }
-            Role::Image | Role::Verbatim | Role::Shard => 0,
+            Role::Shard => super::receipt::WHOLE_SHARD,
+            Role::Image | Role::Verbatim => 0,
         }
     }
 

@@ -43,7 +43,8 @@ impl Conversion {
         let old = &receipt.source;
         let is_same =
             |sum: u64| old.changed == file.changed as i64 || checksum(&file.blob).is_ok_and(|now| now == sum);
-        let has_context = receipt.context == maker.context(member);
+        // The result of a shard depends on no other file.
+        let has_context = member.role == Role::Shard || receipt.context == maker.context(member);
         if old.bytes != file.blob.bytes
             || !old
                 .checksum
@@ -86,6 +87,7 @@ impl Conversion {
     pub(super) fn next_plan(&self) -> anyhow::Result<Plan> {
         let maker = self.maker();
         let mut due = self.standings()?;
+        self.reopen_partly_read_shards(&mut due)?;
         // Columns cannot replace an image.
         due.retain(|(member, standing)| {
             !matches!(

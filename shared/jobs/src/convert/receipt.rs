@@ -7,6 +7,9 @@ use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// The [`Receipt::context`] of a shard that was read to the end of its file. Up to release 0.5, it was 0.
+pub(super) const WHOLE_SHARD: u64 = 1;
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Receipt {

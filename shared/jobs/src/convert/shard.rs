@@ -3,7 +3,7 @@
 use super::Conversion;
 use super::inventory::{Inventory, Member, Role};
 use super::maker::{Maker, Product};
-use super::receipt::Loss;
+use super::receipt::{Loss, Receipt, WHOLE_SHARD};
 use super::target::checksum;
 use anyhow::Context;
 use imgcalc_data::labels::{masks, open_shard};
@@ -25,6 +25,7 @@ pub(super) struct Shard<'a> {
     /// `None` for a Parquet file without images.
     pub(super) inventory: Option<Inventory>,
     has_cut_times: bool,
+    has_joined_archives: bool,
 }
 
 impl<'a> Shard<'a> {
@@ -51,8 +52,10 @@ impl<'a> Shard<'a> {
             checksum: checksum(&file.blob)?,
             inventory: None,
             has_cut_times: false,
+            has_joined_archives: false,
         };
         let (mut scan, tables) = shards::open(&file, &spool, options)?;
+        shard.has_joined_archives = scan.has_joined_archives;
         let is_parquet = tables.iter().any(|(table, ..)| table.name == file.name);
         if is_parquet && scan.images.is_empty() {
             return Ok(shard);
@@ -113,6 +116,15 @@ impl<'a> Shard<'a> {
         Ok(shard)
     }
 
+    /// Whether a receipt for these bytes accounts for all that they hold. Up to release 0.5, readers stopped after one archive,
+    /// and overlooked some damage.
+    pub(super) fn is_covered_by(&self, receipt: &Receipt) -> bool {
+        let known = HashSet::<&str>::from_iter(receipt.tally.skipped.iter().map(|one| &*one.name));
+        let mut skipped = self.inventory.iter().flat_map(|inventory| &inventory.skipped);
+        receipt.context == WHOLE_SHARD
+            || !self.has_joined_archives && skipped.all(|one| known.contains(&*one.name))
+    }
+
     fn inside<'n>(&self, name: &'n str) -> &'n str {
         name.get(self.member.entry.name.len() + 1..).unwrap_or_default()
     }
@@ -139,6 +151,7 @@ impl<'a> Shard<'a> {
             inventory
                 .skipped
                 .iter()
+                .filter(|one| one.name != self.member.entry.name)
                 .map(|one| shards::key(self.inside(&one.name))),
         );
         let mut tar = Tar::default();

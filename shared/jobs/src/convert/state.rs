@@ -3,6 +3,7 @@
 //! ```text
 //! PREFIX.scaled                 only if columns have the values that students get of JPEG files
 //! PREFIX.missing                for columns, how many files the latest run has left out
+//! PREFIX.covered                the shards that a release up to 0.5 has converted, and that were found to be whole
 //! PREFIX.request-DIGEST         what a user has asked workers for
 //! PREFIX.summary                the summary of the latest run on workers
 //! PREFIX.3.receipts             what has become of a round's files, packed with Zstandard

@@ -1,4 +1,5 @@
 mod accounts;
+mod joined;
 mod labels;
 mod steps;
 

@@ -18,11 +18,11 @@ use imgcalc_data::files::image_file::FILE_BYTES_MAX;
 use imgcalc_data::files::pillow::decode_quickly;
 use imgcalc_data::sources::blob::Blob;
 use imgcalc_data::sources::containers::{Spool, shards};
-use imgcalc_data::sources::scan::{CAPTURES, Entry};
+use imgcalc_data::sources::scan::{CAPTURES, Entry, Scan};
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_store::observer::{Observer, Step};
 use rayon::prelude::*;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// A model answers for about one image in this many, but for no fewer and no more than these.
 const DRAWN_OF: u64 = 100;
@@ -153,6 +153,23 @@ fn read(blob: &Blob) -> anyhow::Result<Vec<u8>> {
     blob.read(FILE_BYTES_MAX).map_err(Error::msg)
 }
 
+/// Adds what a receipt does not cover to its skipped files. `result` lists the shard that was made, whose name is `name`.
+fn add_overlooked(receipt: &mut Receipt, maker: &Maker<'_>, name: &str, result: &Scan) {
+    let lists = [&result.images, &result.texts, &result.other_files];
+    let files = lists.into_iter().chain(&result.hidden).flatten();
+    let present = HashSet::<&str>::from_iter(files.map(|file| &file.name[name.len() + 1..]));
+    let members = maker.inventory.members.iter();
+    let absent = members.filter(|member| !present.contains(&*maker.result_name(member)));
+    let absent = absent.map(|member| Skipped {
+        name: member.entry.name.clone(),
+        reason: "an earlier version has read only a part of its archive; run the conversion again".into(),
+    });
+    let skipped = &mut receipt.tally.skipped;
+    let known = HashSet::<String>::from_iter(skipped.iter().map(|one| one.name.clone()));
+    let all = absent.chain(maker.inventory.skipped.iter().cloned());
+    skipped.extend(all.filter(|one| !known.contains(&one.name)));
+}
+
 impl Verifier<'_> {
     fn result(&self, name: &str) -> anyhow::Result<Blob> {
         let target = &self.conversion.target;
@@ -233,7 +250,7 @@ impl Verifier<'_> {
             };
             blob.and_then(|blob| target::checksum(&blob).ok()) == result.checksum
         };
-        let receipt = match self.receipt(member, shard.checksum) {
+        let mut receipt = match self.receipt(member, shard.checksum) {
             Some(receipt) if receipt.results.iter().all(is_intact) => receipt.clone(),
             _ => again()?.receipt,
         };
@@ -247,16 +264,13 @@ impl Verifier<'_> {
             inventory,
             ..self.maker
         };
+        if !shard.is_covered_by(&receipt) {
+            add_overlooked(&mut receipt, &inner, &name, &scan);
+        }
+        let skipped = HashSet::<&String>::from_iter(receipt.tally.skipped.iter().map(|one| &one.name));
         let decode = |image: &Member| match results.get(&*inner.result_name(image)) {
             Some(result) => self.decode(&image.entry, &read(result)?),
-            None if receipt
-                .tally
-                .skipped
-                .iter()
-                .any(|one| one.name == image.entry.name) =>
-            {
-                Ok(None)
-            }
+            None if skipped.contains(&image.entry.name) => Ok(None),
             None => anyhow::bail!(
                 "{name} lacks {}; move it away, and run the conversion again",
                 inner.result_name(image)

@@ -1,6 +1,6 @@
 //! Decides whether a stored row counts in this run, given that it is of the right content.
 
-use super::corrections::{CAPTURES_FROM, Correction, VERSION, may_be_readable};
+use super::corrections::{CAPTURES_FROM, Correction, VERSION, WHOLE_SHARDS_FROM, may_be_readable};
 use super::history::History;
 use super::row::{Row, RowKind};
 use super::{Nets, Run};
@@ -68,7 +68,8 @@ impl Run {
     pub(super) fn judge(&self, row: &Row, rules: &Rules) -> Result<(), Option<Correction>> {
         let lacks_capture =
             self.request.extras.exif && (row.version < CAPTURES_FROM || row.content.is_none());
-        if row.kind == RowKind::Waiting || row.is_passing && row.run != self.number() {
+        let may_end_early = row.kind == RowKind::ShardEnd && row.version < WHOLE_SHARDS_FROM;
+        if row.kind == RowKind::Waiting || (row.is_passing || may_end_early) && row.run != self.number() {
             Err(None)
         } else if row.correction.is_some() {
             Err(row.correction)

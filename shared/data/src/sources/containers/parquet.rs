@@ -2,6 +2,7 @@
 //! the file's metadata.
 
 mod boxes;
+mod extent;
 mod records;
 pub(super) mod stream;
 
@@ -123,6 +124,7 @@ impl File {
                 column.compression()
             );
         }
+        extent::check(blob, file.metadata())?;
         Ok(File(file))
     }
 

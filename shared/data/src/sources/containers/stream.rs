@@ -8,7 +8,7 @@ use super::{
 use crate::files::image_file::FILE_BYTES_MAX;
 use crate::sources::blob::{Blob, check_length};
 use crate::sources::budget::Budget;
-use crate::sources::names::{ends_in, folder_of, joined};
+use crate::sources::names::{folder_of, joined};
 use crate::sources::scan::{EMPTY, Entry, FileKind, SAME_NAME, SIGNATURE_BYTES, bin_above};
 use anyhow::{anyhow, ensure};
 use bytes::Bytes;
@@ -159,16 +159,11 @@ impl Streamer<'_> {
             Format::Zip => self.read_zip(container, input),
             Format::Tar => {
                 input.plan(whole);
-                tar::each_in_place(&blob, room, &mut |file| {
+                let input = tar::Input::InPlace(blob.reader());
+                let gap = tar::each(input, Some(blob.bytes), room, &mut |file| {
                     self.take_file(container, Access::Seek, file)
                 })?;
-                if ends_in(container.name, &["tar"]) && tar::has_magic(&start) && tar::is_cut(&blob)? {
-                    self.skip(
-                        container.name.into(),
-                        "it is truncated, so some of its images may be missing",
-                    )?;
-                }
-                Ok(())
+                self.note_gap(container, gap)
             }
             format @ (Format::GzipTar | Format::ZstdTar) => {
                 input.plan(whole);
@@ -189,13 +184,15 @@ impl Streamer<'_> {
         }
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, format.decompress(packed)?);
         let room = self.room;
-        tar::each_in_stream(&mut stream, room, &mut |file| {
+        let gap = tar::each(tar::Input::Stream(&mut stream), None, room, &mut |file| {
             self.take_file(container, Access::Stream, file)
-        })
+        })?;
+        self.note_gap(container, gap)
     }
 
     fn read_zip(&mut self, container: Container<'_>, input: &Arc<ReadAhead>) -> anyhow::Result<()> {
-        let mut members = zip::members(&input.blob(), self.room, |_| Ok(()))?;
+        let listing = zip::list(&input.blob(), self.room, |_| Ok(()))?;
+        let mut members = listing.members;
         members.sort_by_key(|member| zip::span(member).map(|span| span.start));
         let needed = members
             .iter()
@@ -221,7 +218,7 @@ impl Streamer<'_> {
             };
             self.take_file(container, Access::Index, file)?;
         }
-        Ok(())
+        self.note_gap(container, listing.gap)
     }
 
     /// Whether [`Streamer::take_file`] reads any byte of the member with this path.
@@ -410,6 +407,10 @@ impl Streamer<'_> {
         let reason = reason.into();
         self.end.unusable.push(Skipped { name, reason });
         Ok(())
+    }
+
+    fn note_gap(&mut self, container: Container<'_>, gap: Option<String>) -> anyhow::Result<()> {
+        gap.map_or(Ok(()), |why| self.skip(container.name.into(), why))
     }
 
     fn pass_over(&mut self, name: String, is_text: bool) {

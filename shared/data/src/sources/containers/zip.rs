@@ -1,26 +1,96 @@
-//! Lists zip files.
+//! Lists zip files, also several that have been joined.
 
-use super::{LINK, Member, Room};
-use crate::sources::blob::{Blob, Place};
+mod layout;
+
+use super::{LINK, Listing, Member, NAMED_AS_FOLDER, Room, plain_path};
+use crate::sources::blob::{Blob, Place, Reader};
 use anyhow::{Context, bail, ensure};
+use layout::Directory;
 use std::collections::HashSet;
-use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::sync::Arc;
+use zip::read::{ArchiveOffset, Config};
+use zip::result::ZipResult;
 use zip::{CompressionMethod, ZipArchive};
 
+/// Reasons for which a member cannot be used.
+const REPEATED: &str = "a later member of its archive has the same name";
+const UNCOUNTED: &str = "its zip file counts fewer members than it holds; unpack that";
+
 /// `go_on` gets the number of members, and may refuse to list more.
-pub(super) fn members(
-    archive: &Arc<Blob>,
+pub(super) fn list(
+    file: &Arc<Blob>,
     room: Room<'_>,
     go_on: impl Fn(usize) -> anyhow::Result<()>,
+) -> anyhow::Result<Listing> {
+    let mut listing = Listing::default();
+    let mut later_paths = HashSet::new();
+    // An archive is found by its end, so the last one comes first.
+    let mut archive = Blob::clone(file);
+    let mut zip = open(&archive).context("it is damaged or truncated; download it again")?;
+    loop {
+        go_on(listing.members.len() + zip.len())?;
+        let directory = Directory::read(&archive, zip.central_directory_start(), zip.offset())?;
+        let mut members = members(file, &zip, &directory, room)?;
+        if listing.is_joined {
+            for (path, blob) in &mut members {
+                if later_paths.contains(&plain_path(path)) {
+                    *blob = Err(REPEATED);
+                }
+            }
+        }
+        listing.gap = directory.unaccounted(&archive)?.map(gap).or(listing.gap);
+        let before = directory.first_byte();
+        if before <= layout::HEADER_BYTES {
+            listing.members.extend(members);
+            return Ok(listing);
+        }
+        later_paths.extend(members.iter().map(|(path, _)| plain_path(path)));
+        listing.members.extend(members);
+        archive = Blob::within(file, 0, before);
+        let Ok(earlier) = open(&archive) else {
+            listing.gap = Some(gap(0..before));
+            return Ok(listing);
+        };
+        zip = earlier;
+        listing.is_joined = true;
+    }
+}
+
+/// Opens the last archive in a file.
+fn open(file: &Blob) -> ZipResult<ZipArchive<Reader>> {
+    let reader = || file.reader().in_blocks(256 << 10);
+    // The library would take the directory of an earlier archive for that of a zip64 one whose offsets fit into 32 bits.
+    if let Some(origin @ 1..) = layout::zip64_origin(&mut reader(), file.bytes)?
+        && let archive_offset = ArchiveOffset::Known(origin)
+        && let Ok(zip) = ZipArchive::with_config(Config { archive_offset }, reader())
+    {
+        return Ok(zip);
+    }
+    ZipArchive::new(reader())
+}
+
+fn gap(bytes: Range<u64>) -> String {
+    format!(
+        "{} bytes from byte {} on belong to no member of its directory, so images may be missing; `zip -FF` recovers what is left",
+        bytes.end - bytes.start,
+        bytes.start
+    )
+}
+
+/// The members of one archive in a file.
+fn members(
+    archive: &Arc<Blob>,
+    zip: &ZipArchive<Reader>,
+    directory: &Directory,
+    room: Room<'_>,
 ) -> anyhow::Result<Vec<Member>> {
-    let zip = ZipArchive::new(archive.reader().in_blocks(256 << 10))
-        .context("it is damaged or truncated; download it again")?;
-    let (mut members, mut packed_bytes) = (Vec::new(), 0_u64);
+    let mut members = Vec::new();
+    let mut packed_bytes = 0_u64;
+    let mut listed = HashSet::new();
     for number in 0..zip.len() {
-        go_on(zip.len())?;
         let entry = zip.by_index_data(number).context("it is damaged")?;
+        listed.insert(entry.central_header_start());
         // macOS writes UTF-8 without saying so.
         let path = match str::from_utf8(entry.name_raw()) {
             Ok(path) => path.to_string(),
@@ -28,6 +98,7 @@ pub(super) fn members(
         };
         room.list(1, path.len())?;
         if entry.is_dir() {
+            members.extend((entry.size() > 0).then(|| (path.into_bytes(), Err(NAMED_AS_FOLDER))));
             continue;
         }
         ensure!(
@@ -59,11 +130,17 @@ pub(super) fn members(
             (!entry.is_symlink()).then_some(Blob { place, bytes }).ok_or(LINK),
         ));
     }
-    let listed =
-        (0..zip.len()).filter_map(|number| Some(zip.by_index_data(number).ok()?.central_header_start()));
-    for name in unlisted(archive, zip.central_directory_start(), &listed.collect()) {
-        room.list(1, name.len())?;
-        members.push((name, Err("a later member of its archive has the same name")));
+    // Of several records with one name, the library keeps the last. It stops at the number that the archive's end states.
+    let last_listed = listed.iter().max().copied();
+    for record in &directory.records {
+        if !listed.contains(&record.position) && !record.name.ends_with(b"/") {
+            room.list(1, record.name.len())?;
+            let is_counted = Some(record.position) < last_listed;
+            members.push((
+                record.name.clone(),
+                Err(if is_counted { REPEATED } else { UNCOUNTED }),
+            ));
+        }
     }
     Ok(members)
 }
@@ -78,28 +155,4 @@ pub(super) fn span((path, blob): &Member) -> Option<Range<u64>> {
         return None;
     };
     Some(start..start + HEADER_BYTES + path.len() as u64 + packed.bytes)
-}
-
-/// The files of the central directory whose records are not at these offsets. Of several with one name, the library keeps the last.
-fn unlisted(archive: &Arc<Blob>, mut offset: u64, listed: &HashSet<u64>) -> impl Iterator<Item = Vec<u8>> {
-    let mut reader = archive.reader().in_blocks(256 << 10);
-    // See 4.3.12 of PKWARE's APPNOTE.TXT.
-    let records = std::iter::from_fn(move || {
-        let mut head = [0; 46];
-        reader.seek(SeekFrom::Start(offset)).ok()?;
-        reader
-            .read_exact(&mut head)
-            .ok()
-            .filter(|()| head.starts_with(b"PK\x01\x02"))?;
-        let [name_bytes, extra_bytes, comment_bytes] =
-            [28, 30, 32].map(|at| u64::from(u16::from_le_bytes([head[at], head[at + 1]])));
-        let mut name = vec![0; name_bytes as usize];
-        reader.read_exact(&mut name).ok()?;
-        let start = offset;
-        offset += head.len() as u64 + name_bytes + extra_bytes + comment_bytes;
-        Some((start, name))
-    });
-    records
-        .filter(|(start, name)| !listed.contains(start) && !name.ends_with(b"/"))
-        .map(|(_, name)| name)
 }

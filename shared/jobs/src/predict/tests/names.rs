@@ -104,24 +104,44 @@ fn a_cut_archive_and_a_backslash_do_not_pass_unnoticed() {
 }
 
 #[test]
-fn a_tar_file_that_seems_to_end_early_gets_an_error_row() {
+fn joined_tar_files_are_read_whole_and_an_unfinished_one_gets_an_error_row() {
     let bench = Bench::new(&[]);
     let tar = tar_of(&[("1.jpg", b"one".to_vec())]);
+    let joined = [&tar[..], &tar_of(&[("2.jpg", b"two".to_vec())])].concat();
     let padded = |length: usize| [&tar[..], &vec![0; length - tar.len()]].concat();
-    bench.put("joined.tar", &tar.repeat(2));
-    bench.put(
-        "joined.tar.zst",
-        &zstd::encode_all(&tar.repeat(2)[..], 1).unwrap(),
-    );
+    bench.put("joined.tar", &joined);
+    bench.put("joined.tar.zst", &zstd::encode_all(&joined[..], 1).unwrap());
     bench.put("unfinished.tar", &padded(5 * 10_240));
     bench.put("usual.tar", &padded(10_240));
     bench.put("large-records.tar", &padded(1 << 16));
     let counts = bench.summary().counts;
     let errors = Vec::from_iter(counts.first_errors.iter().map(|error| &*error.name));
-    assert_eq!((counts.rows, errors.len()), (8, 3));
-    assert!(
-        errors
-            .iter()
-            .all(|name| name.starts_with("joined") || *name == "unfinished.tar")
-    );
+    assert_eq!((counts.rows, errors), (8, vec!["unfinished.tar"]));
+    let table = bench.read("t.csv");
+    assert!(table.contains("joined.tar/2.jpg,two") && table.contains("joined.tar.zst/2.jpg,two"));
+}
+
+#[test]
+fn an_archive_that_an_earlier_release_has_read_is_listed_again_and_keeps_its_answers() {
+    let bench = Bench::new(&[]);
+    let first = tar_of(&[("1.jpg", b"one".to_vec())]);
+    bench.put("s.tar", &[&first[..], &vec![0; first.len()]].concat());
+    let run = bench.start("t.csv").unwrap();
+    bench.finish(&run, 0).unwrap();
+
+    // With the same length and time, the table is one for which a reader has overlooked the second archive.
+    let path = bench.path("source/s.tar");
+    let time = path.metadata().unwrap().modified().unwrap();
+    fs::write(&path, [first, tar_of(&[("2.jpg", b"two".to_vec())])].concat()).unwrap();
+    fs::File::open(&path).unwrap().set_modified(time).unwrap();
+    assert_eq!(bench.run("t.csv").unwrap().0, 0);
+
+    for (key, _) in row_file::list(run.base()).unwrap() {
+        let mut rows = row_file::read(run.base(), &key).unwrap().unwrap();
+        rows.iter_mut().for_each(|row| row.version = 2);
+        run.base().delete(&key).unwrap();
+        row_file::write(run.base(), &run.compact_word(), bench.identity, None, &rows).unwrap();
+    }
+    let (asked, table) = bench.run("t.csv").unwrap();
+    assert_eq!((asked, table.lines().count()), (1, 3), "{table}");
 }
