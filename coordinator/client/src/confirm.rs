@@ -63,7 +63,7 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
     if let Some(format) = request
         .formats
         .iter()
-        .find(|format| build.model.is_none() && !spans(&known, **format))
+        .find(|format| build.model.is_none() && !build.confirms_anew() && !spans(&known, **format))
     {
         anyhow::bail!(
             "the design has not learned {format}; `imgcalc explore {} --all` lists its formats",
@@ -116,7 +116,7 @@ impl Forecast {
             images = build.images.train;
         }
         Forecast {
-            is_joint: build.joint.is_some(),
+            is_joint: build.joint.is_some() && request.suits_joint_test(),
             lose: request.lose,
             goal: request.goal,
             seeds: request.seeds,

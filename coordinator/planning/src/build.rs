@@ -204,7 +204,7 @@ impl Build {
     }
 
     /// Whether a format fits the images and is in the space or between its factors, or has a table and is otherwise like those of
-    /// the design.
+    /// the design. After a joint search that [can be confirmed anew](Build::confirms_anew), any keep and factor will do.
     pub fn can_have(&self, format: Format) -> bool {
         let is_like =
             |design: &Design| design.family() == format.family() && design.keeps.contains(&format.keep());
@@ -215,7 +215,15 @@ impl Build {
         if format.has_table() {
             return fits && self.design.as_ref().is_some_and(is_like);
         }
-        spans(&self.space.split(self.size).0, format)
+        let (feasible, _) = self.space.split(self.size);
+        let has_family = || feasible.iter().any(|other| other.family() == format.family());
+        spans(&feasible, format) || self.confirms_anew() && fits && has_family() && self.net_takes(format)
+    }
+
+    /// Whether it is a joint search whose winner can also get an ordinary confirmation, with other seeds, formats or goals. With a time
+    /// or a budget, the lengths of its trainings depend on timings, so further trainings would not be equal.
+    pub fn confirms_anew(&self) -> bool {
+        self.joint.is_some_and(|joint| joint.time.is_none()) && self.budget.is_none()
     }
 
     /// Whether a net can be deployed on a format. A net that answers first needs only a prefix of one of the build's.
@@ -234,8 +242,12 @@ impl Build {
                 format,
             )
         };
-        is_prefix
-            && self.space.takes(format.plane(self.size))
+        is_prefix && self.net_takes(format)
+    }
+
+    /// Whether the net and its augmentation take the pictures of a format.
+    fn net_takes(&self, format: Format) -> bool {
+        self.space.takes(format.plane(self.size))
             && (matches!(self.net, Net::Torchscript { .. })
                 || check_shape(&self.net, self.shape(format)).is_ok())
             && self

@@ -168,6 +168,11 @@ impl Goal {
 }
 
 impl Confirm {
+    /// Whether the nets that a joint search has trained are all that it needs.
+    pub fn suits_joint_test(&self) -> bool {
+        self.goal == Goal::Time && self.seeds == 1 && self.formats.is_empty()
+    }
+
     /// The first release that can read it. A confirmation keeps the rules of that release.
     pub fn release(&self) -> Release {
         self.terms.map_or(Release::E82cca72, |terms| {

@@ -258,6 +258,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
             complete = deploy::plan(&mut draft, has_recipe);
             searching = progress.trials;
             final_test = progress.test;
+            draft.confirmed_before = has_recipe.then(|| draft.findings.next_round());
         } else if refused.is_none() {
             let chain = chain::plan(&mut draft);
             chain_expected = chain.expected;

@@ -301,8 +301,8 @@ impl Build {
             "balanced_accuracy",
             "needs labels whose names are the model's",
         )?;
-        if self.joint.is_some() {
-            let allowed = "a joint search is for time, chooses its own format, and trains its winner once";
+        if self.joint.is_some() && !self.confirms_anew() {
+            let allowed = "a joint search with a time or a budget is for time, chooses its own format, and trains its winner once";
             ensure(request.goal == Goal::Time, "for", request.goal.name(), allowed)?;
             ensure(request.formats.is_empty(), "formats", "[…]", allowed)?;
             ensure(request.seeds == 1, "seeds", request.seeds, allowed)?;

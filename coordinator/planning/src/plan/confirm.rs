@@ -99,7 +99,7 @@ pub(super) fn plan<'a>(
     confirming.ahead = Sides::from_fn(|side| confirming.expected(side, None));
     let found = if let Some(setup) = &confirming.draft.build.model {
         model::plan(&mut confirming, setup)
-    } else if confirming.draft.build.joint.is_some() {
+    } else if confirming.draft.build.joint.is_some() && request.suits_joint_test() {
         confirming.unknown = 0;
         confirming.ahead = Sides::default();
         test.map_or(Err(Pending::Waits), |test| confirming.test_joint(test))

@@ -130,7 +130,7 @@ impl ConfirmSpec {
         if build.model.is_some() && self.trainings.is_none() && build.confirmation().is_none() {
             request.trainings = MODEL_RUNS;
         }
-        if build.faster().is_some() || build.joint.is_some() {
+        if build.faster().is_some() || build.joint.is_some() && build.confirmation().is_none() {
             request.goal = self.goal.unwrap_or(Goal::Time);
         }
         if self.images.is_some() {

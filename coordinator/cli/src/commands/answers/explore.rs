@@ -88,7 +88,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(found) = answer
         .confirmation
         .as_ref()
-        .filter(|_| answer.is_joint() && !arguments.all)
+        .filter(|_| view.build.joint.is_some() && !arguments.all)
     {
         anyhow::ensure!(
             query == Query::default(),

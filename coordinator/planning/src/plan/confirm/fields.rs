@@ -2,7 +2,7 @@
 
 use super::{Confirming, Pending, all};
 use crate::confirm::Goal;
-use crate::confirm::curve::line;
+use crate::confirm::curve::{line, spans};
 use crate::confirm::field::{Candidate, Field, Ranking, Set};
 use crate::design::Estimate;
 use crate::embedding::ranked_for_bytes;
@@ -97,7 +97,7 @@ impl<'a> Confirming<'_, 'a> {
             self.request
                 .formats
                 .iter()
-                .filter_map(|&format| self.candidate(format)),
+                .filter_map(|&format| self.candidate(format).or_else(|| self.extrapolated(format))),
         );
         let ranking = self.ranking();
         named.sort_by(|a, b| ranking.order(b, a));
@@ -168,6 +168,28 @@ impl<'a> Confirming<'_, 'a> {
             format.area_share(build.size),
             bytes,
             time_us,
+        ))
+    }
+
+    /// A named format outside the space has no profile. Its costs only put it in order, so those of another format are scaled.
+    fn extrapolated(&self, format: Format) -> Option<Candidate> {
+        let feasible = self.draft.feasible;
+        if format.has_table() || spans(feasible, format) {
+            return None;
+        }
+        let known = feasible
+            .iter()
+            .filter_map(|&other| Some((other, self.candidate(other)?)));
+        let (other, largest) = known.max_by(|a, b| a.1.area.total_cmp(&b.1.area))?;
+        let area = format.area_share(self.draft.build.size);
+        let growth = area / largest.area;
+        let fineness = f64::from(other.quant().factor()) / f64::from(format.quant().factor());
+        let bytes = largest.bytes * growth * fineness.sqrt();
+        Some(Candidate::of_format(
+            format,
+            area,
+            bytes,
+            largest.time_us? * growth,
         ))
     }
 

@@ -12,6 +12,7 @@ use crate::budget::{CutScope, Cutoff, Grant, Limit, Spending};
 use crate::build::{Amendment, Build};
 use crate::confirm::joint::SearchKind;
 use crate::confirm::result::{Confirmation, Decision, Winner};
+use crate::confirm::{Confirm, Goal};
 use crate::plan::rehearsal::{end, took};
 use crate::plan::{Ended, Plan, Readiness, Ruling, Situation, Stage, plan, testing};
 use crate::spec::testing::{parse, surroundings};
@@ -436,6 +437,60 @@ fn without_a_time_the_fastest_detector_near_the_reference_is_tested_as_it_was_tr
                 .all(|(_, candidate, _)| candidate.net.detector().is_some())
     );
     assert_eq!(ranked[0].1.task, Some(findings.confirmation.unwrap().format.task));
+}
+
+#[test]
+fn without_a_time_the_winner_can_be_confirmed_with_other_seeds_formats_and_goals() {
+    let mut run = Run::new(&format!("{DETECTOR}\n[search.joint]"), None);
+    run.accuracy = |_| Some(0.9);
+    let first = run.confirmation();
+    let usual = run.build.confirmation().unwrap().clone();
+    let mut confirm = |request: Confirm| {
+        let amendment = Amendment::Confirm(request);
+        assert_eq!(run.build.unfit(&amendment), None);
+        assert!(run.build.amend(&amendment));
+        let before = run.results.len();
+        let found = run.confirmation();
+        assert_eq!(found.recipes, first.recipes);
+        (found, run.finish(), run.results.len() - before)
+    };
+
+    let (found, plan, _) = confirm(Confirm {
+        seeds: 3,
+        ..usual.clone()
+    });
+    let winner = training(&plan, found.format.task);
+    let is_repeat = |task: &Task| matches!(task, Task::Train(task) if (&task.net, task.input) == (&winner.net, winner.input));
+    assert!(
+        plan.tasks
+            .iter()
+            .filter(|planned| is_repeat(&planned.task))
+            .count()
+            >= 3
+    );
+    assert!(found.seeds == 3 && found.has_two_recipes());
+
+    // The search itself has only small pictures, and one factor.
+    let named = ["1x1-b16-square-k12-q24", "1x1-b16-square-k8-q10"].map(|name| name.parse().unwrap());
+    let (found, ..) = confirm(Confirm {
+        formats: named.into(),
+        trainings: 0,
+        ..usual.clone()
+    });
+    let finalists = found.finalists.iter().map(|finalist| finalist.name.format());
+    assert_eq!(Vec::from_iter(finalists), named.map(Some));
+
+    let (found, ..) = confirm(Confirm {
+        goal: Goal::Bytes,
+        ..usual.clone()
+    });
+    assert_eq!(found.goal, Goal::Bytes);
+
+    let (found, _, new_tasks) = confirm(usual);
+    assert_eq!(
+        (found.format, found.joint, new_tasks),
+        (first.format, first.joint, 0)
+    );
 }
 
 #[test]

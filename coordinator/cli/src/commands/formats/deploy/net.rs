@@ -60,7 +60,7 @@ impl Args {
         }
         if let Some(format) = self.resolved {
             ensure!(
-                spans(&plan.feasible, format),
+                spans(&plan.feasible, format) || view.build.confirms_anew() && view.build.can_have(format),
                 "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
             );
             return Ok((Storage::Format(format), answer.confirmation));
@@ -96,7 +96,7 @@ impl Args {
             return Ok((storage, answer.confirmation));
         }
         ensure!(
-            view.build.joint.is_none() || answer.is_joint(),
+            view.build.joint.is_none() || answer.confirmation.is_some(),
             "build {id} has no answer yet; `imgcalc status {id}` shows why"
         );
         let confirmed_query = self.limits.confirmed_query(&answer)?;
