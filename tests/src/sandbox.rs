@@ -13,6 +13,9 @@ use tempfile::TempDir;
 /// Real images, installed by `make setup-test`.
 const FASHION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/fashion-mnist-plain");
 
+/// What the programs report in place of measured times; `worker/src/stages/recorded.rs` describes the fields.
+const RECORDED_TIMES: &str = include_str!("times.json");
+
 /// Time limit for the children of a killed program to exit, even on a busy machine.
 pub const ORPHAN_LIMIT: Duration = Duration::from_secs(30);
 
@@ -22,6 +25,8 @@ pub struct Sandbox {
     mark: String,
     folder: TempDir,
     has_avif: bool,
+    /// As JSON; `None` if the programs report what they measure.
+    times: Option<String>,
 }
 
 impl Sandbox {
@@ -38,6 +43,7 @@ impl Sandbox {
             mark: folder.path().display().to_string(),
             folder,
             has_avif: true,
+            times: None,
         }
     }
 
@@ -46,6 +52,19 @@ impl Sandbox {
         let mut sandbox = Sandbox::new();
         sandbox.has_avif = false;
         sandbox
+    }
+
+    /// Its programs report recorded times, with these changes. A search then makes the same choices on every machine.
+    ///
+    /// # Panics
+    /// If the recorded times are not JSON.
+    pub fn with_recorded_times(mut self, changes: &[(&str, f64)]) -> Sandbox {
+        let mut times: Value = serde_json::from_str(RECORDED_TIMES).expect("the recorded times are JSON");
+        for &(name, value) in changes {
+            times[name] = value.into();
+        }
+        self.times = Some(times.to_string());
+        self
     }
 
     /// A path below the folder.
@@ -88,6 +107,9 @@ impl Sandbox {
             .env("IMGCALC_MEASURE_SECONDS", "0");
         if !self.has_avif {
             command.env("IMGCALC_LIBAVIF", "absent.so");
+        }
+        if let Some(times) = &self.times {
+            command.env("IMGCALC_TEST_TIMES", times);
         }
         // The caller's settings may point to a real group.
         for (name, _) in std::env::vars_os() {

@@ -13,6 +13,7 @@ pub mod protocol;
 
 use crate::stages::jobs::{JobContext, JobTask};
 use crate::stages::predict::{Learn, Resources};
+use crate::stages::recorded::Times;
 use crate::stages::{Attempt, Cadence, Observer, Progress};
 use imgcalc_data::{Base, Cache, dataset};
 use imgcalc_shared::attempt::Reads;
@@ -147,6 +148,12 @@ fn attempt<S: Stages>(
             &job.task,
             || context.run(&job.task, attempt, &mut observer),
         );
+        let result = result.and_then(|mut outcome| {
+            if let Some(times) = Times::recorded()? {
+                times.replace(&base, &job.task, &mut outcome)?;
+            }
+            Ok(outcome)
+        });
         result.map_err(|failure| match failure.class {
             FailureClass::BadData if !holds_data(&base, &job.task) => Failure::storage(format!(
                 "this machine cannot see the data in {}: {}; is the right disk mounted here, or AWS_ENDPOINT set as \

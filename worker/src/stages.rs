@@ -12,6 +12,7 @@ pub(crate) mod jobs;
 mod model;
 pub mod predict;
 pub mod probabilities;
+pub mod recorded;
 pub mod sample;
 pub mod sizes;
 

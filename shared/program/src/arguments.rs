@@ -22,6 +22,12 @@ pub fn parse<P: Parser>() -> P {
     P::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
+/// The number that a test has chosen for a run of a prediction. A release ignores the variable.
+pub fn test_run_number() -> Option<u64> {
+    let number = std::env::var("IMGCALC_TEST_RUN").ok()?;
+    number.parse().ok().filter(|_| cfg!(debug_assertions))
+}
+
 /// Leaves only the scheme of a refused URL that may hold a password or a token.
 fn without_secrets(mut error: clap::Error) -> clap::Error {
     for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg] {

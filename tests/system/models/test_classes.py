@@ -4,6 +4,7 @@ from pathlib import Path
 
 import numpy as np
 import onnxruntime
+import pytest
 from onnx import TensorProto, helper, numpy_helper
 from PIL import Image
 from test_faster import served
@@ -27,26 +28,19 @@ def parts(folder, count, seed):
 
 
 def save_model():
-    """Matched filters, and ballast so that a student pays."""
+    """Matched filters."""
     filters = np.zeros((4, 3, 32, 32))
     filters[0, 0] = filters[1, 1] = 0.02
     filters[2] = CHESSBOARD / 2
     # Never wins, but leaves students less sure of nuts than of defects, so that no threshold can save those.
     filters[3] = 0.97 * filters[0]
-    constants = {"filters": filters, "wide": np.full((96, 3, 1, 1), 1e-3), "deep": np.full((96, 96, 5, 5), 1e-4)}
-    nodes = [
-        helper.make_node("Conv", ["x", "filters"], ["seen"]),
-        helper.make_node("Conv", ["x", "wide"], ["widened"]),
-        helper.make_node("Conv", ["widened", "deep"], ["ballast"]),
-        helper.make_node("ReduceMean", ["ballast"], ["little"], axes=[1, 2, 3]),
-        helper.make_node("Add", ["seen", "little"], ["sum"]),
-        helper.make_node("Flatten", ["sum"], ["logits"]),
-    ]
+    nodes = [helper.make_node("Conv", ["x", "filters"], ["seen"]), helper.make_node("Flatten", ["seen"], ["logits"])]
     sides = ([helper.make_tensor_value_info(name, TensorProto.FLOAT, shape)] for name, shape in [("x", ["n", 3, 32, 32]), ("logits", ["n", 4])])
-    graph = helper.make_graph(nodes, "parts", *sides, [numpy_helper.from_array(np.float32(one), name) for name, one in constants.items()])
+    graph = helper.make_graph(nodes, "parts", *sides, [numpy_helper.from_array(np.float32(filters), "filters")])
     Path("model.onnx").write_bytes(helper.make_model(graph, ir_version=8, opset_imports=[helper.make_opsetid("", 17)]).SerializeToString())
 
 
+@pytest.mark.usefixtures("recorded_times")
 def test_a_class_that_students_cannot_see_is_left_to_the_model(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     parts("photos/train", 160, 0)

@@ -1,4 +1,4 @@
-"""`imgcalc find --faster` with a model that spends nearly all its time on nothing, so that any student pays."""
+"""`imgcalc find --faster` with recorded times, in which the model is so slow that any student pays."""
 
 import csv
 import json
@@ -18,17 +18,18 @@ from test_models import COMMAND, ask, run
 FIND = "find photos --faster --student none --lose 20%"
 MODEL = "--model model.onnx --model-classes blue,green,red --resize stretch --filter bilinear --mean 0 --std 1"
 
+pytestmark = pytest.mark.usefixtures("recorded_times")
 
-class Wasteful(torch.nn.Module):
+
+class OneSpot(torch.nn.Module):
     """Looks only at one spot, so it is sometimes wrong."""
 
-    def __init__(self, width=96, spot=3):
+    def __init__(self, spot=3):
         super().__init__()
         self.spot = spot
-        self.ballast = torch.nn.Sequential(torch.nn.Conv2d(3, width, 1), torch.nn.ReLU(), torch.nn.Conv2d(width, width, 5, padding=2))
 
     def forward(self, pictures):
-        return 30 * pictures[:, :, 10 : 10 + self.spot, 5 : 5 + self.spot].mean((2, 3)).flip(1) - 15 + 1e-3 * self.ballast(pictures).mean((2, 3))[:, :3]
+        return 30 * pictures[:, :, 10 : 10 + self.spot, 5 : 5 + self.spot].mean((2, 3)).flip(1) - 15
 
 
 @pytest.fixture(autouse=True)
@@ -43,7 +44,7 @@ def _with_photos(tmp_path, monkeypatch):
         kind, options = [("JPEG", {"progressive": True}), ("PNG", {}), ("JPEG", {"subsampling": 0})][nth % 3]
         image.resize((60 + 9 * nth, 200 - nth)).save(file, kind, **options)
     torch.manual_seed(0)
-    torch.onnx.export(Wasteful(), (torch.zeros(2, 3, 32, 32),), "model.onnx", input_names=["x"], dynamic_axes={"x": {0: "n"}}, dynamo=False)
+    torch.onnx.export(OneSpot(), (torch.zeros(2, 3, 32, 32),), "model.onnx", input_names=["x"], dynamic_axes={"x": {0: "n"}}, dynamo=False)
 
 
 def spec_with_one_student(options, model=MODEL, epochs=24):
@@ -130,9 +131,9 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
     assert_columns_give_the_table_of_the_files()
 
 
-class Quantised(Wasteful):
+class Quantised(torch.nn.Module):
     def forward(self, pictures):
-        scores = 12 * pictures.mean((2, 3)) + 1e-3 * super().forward(pictures)
+        scores = 12 * pictures.mean((2, 3))
         return pictures.mean(3).flatten(1), (256 * scores.softmax(1)).round().clamp(max=255).to(torch.uint8)
 
 
@@ -181,7 +182,8 @@ class Places(torch.nn.Module):
 
 
 @pytest.mark.parametrize("is_traced", [False, True])
-def test_a_detector_reads_large_photos_at_a_smaller_scale_and_in_batches_if_its_file_allows_it(is_traced):
+def test_a_detector_reads_large_photos_at_a_smaller_scale_and_in_batches_if_its_file_allows_it(is_traced, recorded_times):
+    recorded_times(decoding_us=3000, scaled_decoding_us=600, model_us=100)
     files = unseen()
     Path("large").mkdir()
     for file in files:

@@ -153,6 +153,7 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     assert "trains nothing" in run("refine photos-model --bucket 0", fails=True).stderr
 
 
+@pytest.mark.usefixtures("recorded_times")
 def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged():
     Path("flat").mkdir()
     for file in Path("photos").glob("*/*"):

@@ -19,7 +19,7 @@ import tiny
 import torch
 import transformers
 from PIL import Image, ImageOps
-from test_faster import MODEL, Places, Wasteful, served
+from test_faster import MODEL, OneSpot, Places, served
 from test_models import COMMAND, ask, one_format, run
 
 
@@ -39,9 +39,10 @@ def search(options, fields):
     return ask(f"build {spec}")
 
 
+@pytest.mark.usefixtures("recorded_times")
 def test_the_default_student_is_timm_s_net_with_a_fitted_head_and_needs_no_python(monkeypatch):
     tiny.photos("photos", 300)
-    export(Wasteful(48))
+    export(OneSpot())
     net, pictures = tiny.cache_mobilenet("photos", monkeypatch)
     spec = Path(run(f"find photos --faster --no-labels --lose 30% --protect none {MODEL} --spec-only").stdout.strip())
     spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = []\nepochs = 2\nint8 = false"))
@@ -190,15 +191,14 @@ def test_a_later_find_with_other_options_leaves_an_earlier_spec_its_model():
 
 
 class TwoColours(Places):
-    """Finds red and green quarters, slowly."""
+    """Finds red and green quarters."""
 
     def __init__(self):
         super().__init__(is_traced=False)
-        self.ballast = Wasteful(48).ballast
 
     def forward(self, pictures):
         green = super().forward(pictures[:, 1:]) + torch.tensor([0, 0, 0, 0, 0, 1.0])
-        return torch.cat([super().forward(pictures), green], 1) + self.ballast(pictures).mean((1, 2, 3))[:, None, None] * torch.tensor([0, 0, 0, 0, 1e-9, 0])
+        return torch.cat([super().forward(pictures), green], 1)
 
 
 def scene(file, number, colour=None):
@@ -209,6 +209,7 @@ def scene(file, number, colour=None):
     Image.fromarray(pixels).resize((80, 60), Image.NEAREST).save(file, quality=92)
 
 
+@pytest.mark.usefixtures("recorded_times")
 def test_a_detector_s_student_skips_images_without_the_wanted_class():
     for number in range(400):
         scene(f"photos/{number}.jpg", number, {0: (255, 0, 0), 1: (0, 255, 0), 2: (0, 255, 0)}.get(number % 5))
@@ -238,9 +239,10 @@ def test_a_detector_s_student_skips_images_without_the_wanted_class():
     assert audited.audit.classes["any object"] == {"images": 8, "changes": 8 - kept}
 
 
+@pytest.mark.usefixtures("recorded_times")
 def test_added_images_test_the_earlier_students_on_images_that_are_new_to_them():
     tiny.photos("all", 900)
-    export(Wasteful(48))
+    export(OneSpot())
     shutil.copytree("all", "photos", ignore=lambda _, names: [name for name in names if name.endswith(".jpg") and int(name[:-4]) >= 300])
     options = f"{MODEL} --student none --lose 30% --protect none --limit 300"
     first = search(options, "plain = [[8, 8]]\nepochs = 24")

@@ -8,18 +8,15 @@ import re
 import shutil
 import signal
 import subprocess
-import time
-import timeit
 from pathlib import Path
 
 import imgcalc
 import numpy as np
-import onnxruntime
 import pytest
 import tiny
 import torch
 from PIL import Image, ImageOps
-from test_faster import MODEL, Wasteful
+from test_faster import MODEL, OneSpot
 from test_kinds import PLAIN, export
 from test_models import COMMAND, ask, run
 from torch.nn.functional import avg_pool2d
@@ -53,7 +50,7 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
     Path("photos/cut.jpg").write_bytes(whole[: len(whole) - 300])
     Path("photos/text.png").write_text("hello")
     Path("photos/notes.txt").write_text("hello")
-    module = Wasteful(4)
+    module = OneSpot()
     save(module)
     options = {"model_classes": tiny.CLASSES, "resize": "stretch", "filter": "bilinear", "mean": 0, "std": (1, 1, 1), "program": COMMAND[0]}
     summary = imgcalc.predict(Path("photos"), model="model.onnx", out="t.csv", **options)
@@ -79,7 +76,7 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
 
 def test_answers_follow_the_contents_of_images_and_serve_other_tables() -> None:
     tiny.photos("photos", 12)
-    save(Wasteful(1))
+    save(OneSpot())
     ask(f"predict photos {MODEL} --out t.jsonl")
     before = {row["file"]: row["confidence"] for row in lines("t.jsonl")}
     Path("photos").rename("moved")
@@ -107,7 +104,7 @@ def test_answers_follow_the_contents_of_images_and_serve_other_tables() -> None:
 
 def test_a_stopped_run_leaves_a_partial_table_and_a_second_command_waits_and_continues(monkeypatch: pytest.MonkeyPatch) -> None:
     tiny.photos("photos", 6)
-    save(Wasteful(1))
+    save(OneSpot())
     line = f"predict photos {MODEL} --out t.csv --json"
     run(line)
     finished = Path("t.csv").read_text()
@@ -267,24 +264,21 @@ def _on_one_core():
     os.sched_setaffinity(0, cores)
 
 
-@pytest.mark.usefixtures("_on_one_core")
+@pytest.mark.usefixtures("_on_one_core", "recorded_times")
 def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound(monkeypatch):
     tiny.photos("photos", 2400)
     net, _ = tiny.cache_mobilenet("photos", monkeypatch)
-    save(Wasteful())
-    # The model must be clearly slower than the frozen net, so it gets 25 ms for an image on any machine.
-    options = onnxruntime.SessionOptions()
-    options.intra_op_num_threads = 1
-    session = onnxruntime.InferenceSession("model.onnx", options)
-    seconds = min(timeit.repeat(lambda: session.run(None, {"x": np.zeros((8, 3, 32, 32), np.float32)}), timer=time.thread_time, number=1)) / 8
     # The means of a frozen net do not show a small spot.
-    save(Wasteful(16 * round(6 * (0.025 / seconds) ** 0.5), spot=16))
+    module = OneSpot(spot=16)
+    save(module)
     Path("photos/bad.jpg").write_text("hello")
     line = f"predict photos {MODEL} --out t.jsonl --faster --lose 15% --protect red"
-    summary = ask(line)
+    with monkeypatch.context() as patch:
+        # The samples follow from the number of a run, and one proof in twenty may be wrong.
+        patch.setenv("IMGCALC_TEST_RUN", "2")
+        summary = ask(line)
     (proof,) = summary["faster"]["proofs"]
     rows = [row for row in lines("t.jsonl") if not row["error"]]
-    module = Wasteful(1, spot=16)
     before = np.array([tiny.CLASSES[module(tensor(row["file"])).argmax()] for row in rows])
     after = np.array([row["class"] for row in rows])
     by_student = np.array([row["step"] == "student" for row in rows])
@@ -321,15 +315,15 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound(mon
 
 
 @pytest.mark.usefixtures("_on_one_core")
-def test_faster_proves_scaled_decoding_for_a_model_without_students():
+def test_faster_proves_scaled_decoding_for_a_model_without_students(recorded_times):
     tiny.photos("small", 6)
     Path("photos").mkdir()
     large = [Path(f"{nth}.jpg") for nth in range(6)]
     for file, source in zip(large, sorted(Path("small").glob("*/*")), strict=True):
-        Image.open(source).resize((1600, 1200), Image.BICUBIC).save(file)
+        Image.open(source).resize((800, 600), Image.BICUBIC).save(file)
     # No variant is tried unless the model would take 20 s, and the trial is at most a twentieth of the images.
-    seconds = min(timeit.repeat(lambda: Image.open(large[0]).load(), timer=time.thread_time, number=1))
-    count = max(5200, round(36 / seconds))
+    recorded_times(decoding_us=15_000, scaled_decoding_us=3000, model_us=100)
+    count = 2400
     for nth in range(count):
         Path(f"photos/{nth:05}.jpg").hardlink_to(large[nth % 6])
     save(torch.nn.Sequential(torch.nn.AvgPool2d(8), torch.nn.Flatten()))

@@ -57,9 +57,9 @@ fn tinted(number: u32) -> Vec<u8> {
 
 #[test]
 fn faster_gets_its_student_and_its_proof_without_a_client_and_despite_kills() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::new().with_recorded_times(&[("student_us", 100.0)]);
     let mut python = sandbox.marked(Command::new(&python_with_nets()[0].1), &[]);
-    python.arg(root().join("tests/system/predict/slow_model.py"));
+    python.arg(root().join("tests/system/predict/brightest.py"));
     programs::run(python.envs(python_with_nets())).ok();
     let mut site = Site::start(&sandbox);
     for number in 0..4 {

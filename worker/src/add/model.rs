@@ -11,6 +11,7 @@ mod scale;
 
 use crate::onnx_runtime;
 use crate::stages::clocks::cpu_time;
+use crate::stages::recorded::Times;
 use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
@@ -142,10 +143,12 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
         Ok(_) | Err(imgcalc_infer::Error::Infinite(_)) => {}
         Err(why) => return Err(why.into()),
     }
+    let measured = (cpu_time() - start).as_secs_f64();
+    let measured = Times::recorded()?.map_or(measured, Times::model_seconds);
     // The time decides which students compete, so the same command must find the same one.
     let known = nets::model_by_name(base, &source.name).ok();
     let known = known.filter(|known| (known.model.digest, known.model.size) == (digest, model.size));
-    let seconds = known.map_or((cpu_time() - start).as_secs_f64(), |known| known.seconds);
+    let seconds = known.map_or(measured, |known| known.seconds);
     model.detected = detected(&given.detect, &model, &names, classes.unwrap_or(0))?;
     if given.names.is_some() && model.answer() == Answer::Neighbour {
         note!("warning: an embedder has no classes; --prompts makes a classifier of a CLIP or SigLIP model");

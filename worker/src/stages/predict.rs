@@ -13,6 +13,7 @@ mod watcher;
 
 pub use students::try_student;
 
+use super::recorded::Times;
 use super::{Observer, failure_of, not_a_trainer};
 use anyhow::Context;
 use imgcalc_data::Base;
@@ -147,8 +148,12 @@ impl Opened {
                         place: place as usize,
                         token,
                     };
+                    let mut learned = learn(training, observer)?;
+                    if let Some(times) = Times::recorded()? {
+                        times.replace_in_course(course, &mut learned);
+                    }
                     let findings = Findings {
-                        students: vec![learn(training, observer)?],
+                        students: vec![learned],
                         seconds: meter.lap(),
                         ..Findings::default()
                     };
@@ -159,8 +164,12 @@ impl Opened {
             PredictionStep::Fit { turn } => {
                 if let Some(pool) = run.pool(turn)? {
                     let features = self.rivals.features(run.base(), pool.frozen, pool.white)?;
+                    let mut head = fit::head(run.base(), &run.request().package, &pool, &features)?;
+                    if Times::recorded()?.is_some() {
+                        head.elapsed = 0.0;
+                    }
                     let findings = Findings {
-                        head: Some(fit::head(run.base(), &run.request().package, &pool, &features)?),
+                        head: Some(head),
                         seconds: meter.lap(),
                         ..Findings::default()
                     };

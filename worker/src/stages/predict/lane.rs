@@ -5,6 +5,7 @@ use super::predictors::Predictors;
 use super::rivals::{self, Heard, Rivals};
 use super::students::{self, Lessons, Student};
 use crate::runner::guarded;
+use crate::stages::recorded::Times;
 use bytes::Bytes;
 use imgcalc_data::Base;
 use imgcalc_infer::steps::Step;
@@ -93,6 +94,9 @@ impl Lane for RoundLane {
 
     fn answer(&mut self, images: &mut [Loaded], is_first: bool, fetch: Fetch) -> anyhow::Result<Replies> {
         let (replies, mut findings) = self.answer_guarded(images, is_first, fetch)?;
+        if let Some(times) = Times::recorded()? {
+            times.replace_in_batch(&self.facts.stage, &mut findings);
+        }
         findings.crew = std::mem::take(&mut self.crew.lock().unwrap_or_else(PoisonError::into_inner));
         Ok((replies, findings))
     }

@@ -1,6 +1,7 @@
 //! The time that a prediction takes, its progress, and requests to stop it.
 
 use crate::stages::clocks::{process_time, wall_time};
+use crate::stages::recorded::Times;
 use crate::stages::{Observer, Progress};
 use imgcalc_jobs::predict::Watcher;
 use std::cell::Cell;
@@ -33,7 +34,9 @@ impl Meter {
     }
 
     fn now(&self) -> Duration {
-        if self.gpus.get() == 0 {
+        if let Ok(Some(times)) = Times::recorded() {
+            times.clock()
+        } else if self.gpus.get() == 0 {
             process_time()
         } else {
             wall_time()

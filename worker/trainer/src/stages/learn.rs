@@ -9,6 +9,7 @@ use imgcalc_shared::predict::Learned;
 use imgcalc_shared::task::{Input, Outcome, StepsTask, Task, TrainTask};
 use imgcalc_shared::training::Precision;
 use imgcalc_worker::stages::predict::{Training, try_student};
+use imgcalc_worker::stages::recorded::Times;
 use std::time::Duration;
 
 /// The prefix of the keys of packages.
@@ -86,6 +87,9 @@ fn step_seconds(
     package: &Package,
     observer: &dyn Observer,
 ) -> anyhow::Result<f64> {
+    if let Some(times) = Times::recorded()? {
+        return Ok(1e-6 * times.step_us(&task.net, package.shape())?);
+    }
     let timed = StepsTask {
         net: task.net.clone(),
         shape: package.shape(),

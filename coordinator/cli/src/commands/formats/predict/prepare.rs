@@ -189,7 +189,9 @@ fn count_images(source: &Source, selection: &Selection, enough: usize) -> anyhow
 }
 
 fn run_number(is_on_group: bool) -> NonZeroU64 {
-    let random = RandomState::new().hash_one(std::process::id()) % HIGHEST_BIT;
+    // The number seeds the random samples, so a test may choose it.
+    let chosen = imgcalc_program::arguments::test_run_number();
+    let random = chosen.unwrap_or_else(|| RandomState::new().hash_one(std::process::id())) % HIGHEST_BIT;
     HIGHEST_BIT
         | if is_on_group {
             random | ON_GROUP
