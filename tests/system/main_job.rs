@@ -1,5 +1,7 @@
 //! The main workflow as users run it, from images to an answer.
 
+mod on_a_group;
+
 use imgcalc_tests::answers::{assert_candidate, list, number, text};
 use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::spec::Spec;
