@@ -48,8 +48,10 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
         refusal.contains("must be from 5, the current number, to 1024"),
         "{refusal}"
     );
+    // Trials that are running when the hours are used up still end, so a slow machine spends more.
+    let hours = format!("{:.4}", (number(before, "device_seconds") + 10.0) / 3600.0);
     sandbox
-        .ask("data", &["extend", "tiny", "--gpu-hours", "0.008"])
+        .ask("data", &["extend", "tiny", "--gpu-hours", &hours])
         .ok();
     let more = status();
     assert_eq!(more["build"], first["build"]);

@@ -9,6 +9,7 @@ use imgcalc_tests::programs::{PATIENCE, Running};
 use imgcalc_tests::sandbox::{ORPHAN_LIMIT, Sandbox};
 use imgcalc_tests::spec::{LONG_EPOCHS_TRANSFER, Spec};
 use imgcalc_tests::trainings::{self, Epochs};
+use rustix::process::Signal;
 use std::time::Duration;
 
 const IMAGES: u32 = 1000;
@@ -243,10 +244,18 @@ fn a_cancelled_build_ends_and_the_same_command_continues_it() {
         "no training started\n{}",
         build.stderr()
     );
+    // Otherwise, a fast machine could finish the build before it is cancelled.
+    let runners = sandbox
+        .processes()
+        .into_iter()
+        .filter(|process| process.role == Role::Runner);
+    let runners = Vec::from_iter(runners.map(|process| process.pid));
+    processes::signal(&runners, Signal::STOP);
     let busy = sandbox.ask("data", &["find", "not-read-yet"]).refused();
     assert!(busy.contains("is held by process"), "{busy}");
     let before = attempts(&sandbox, "data");
     let cancelled = sandbox.ask("data", &["cancel", "tiny"]).ok();
+    processes::signal(&runners, Signal::CONT);
     assert!(
         cancelled.stderr.contains("its results are kept"),
         "{}",
@@ -274,7 +283,9 @@ fn a_cancelled_build_ends_and_the_same_command_continues_it() {
 fn a_second_build_in_a_data_directory_is_refused_and_names_the_process_that_holds_it() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
-    let spec = sandbox.spec("spec.toml", &Spec::long().slow());
+    // It must still run at the end of the test, however fast the machine is.
+    let endless = Spec::long().with("training.epochs", 10_000);
+    let spec = sandbox.spec("spec.toml", &endless);
     let mut first = sandbox.build("data", &spec, &[]);
     let mut epochs = epochs(&sandbox, "base");
     assert!(

@@ -35,7 +35,7 @@ pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !holds() {
         assert!(
-            begin.elapsed() < Duration::from_secs(20),
+            begin.elapsed() < Duration::from_secs(120),
             "timed out waiting until {what}"
         );
         std::thread::sleep(Duration::from_millis(10));

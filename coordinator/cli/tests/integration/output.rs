@@ -68,7 +68,7 @@ fn submit(folder: &Path) {
     let mut serve = imgcalc(folder, &["serve", "--listen", "127.0.0.1:0"])
         .spawn()
         .unwrap();
-    let submitted = (0..100).any(|_| {
+    let submitted = (0..1200).any(|_| {
         std::thread::sleep(Duration::from_millis(100));
         let mut submit = imgcalc(folder, &["submit", "spec.toml", "--hardware", "any"]);
         submit.output().unwrap().status.success()

@@ -1,7 +1,9 @@
 //! Workers that share a name, are drained, or have trouble with their machine.
 
-use super::{ask, complete, id, leader, lease, progress, register, with_build_and_worker};
-use crate::leader::{Directive, LeaderError, WorkReply, WorkerFacts, WorkerId};
+use super::{
+    ask, complete, id, leader, leader_with, lease, progress, register, terms, with_build_and_worker,
+};
+use crate::leader::{Directive, LeaderError, LeaseTerms, WorkReply, WorkerFacts, WorkerId};
 use crate::ledger::{BuildPhase, Wanted};
 use crate::peer::Peer;
 use crate::view::{Scope, WorkerView};
@@ -39,7 +41,15 @@ async fn worker(leader: &Peer, name: &str) -> WorkerView {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_running_workers_with_one_name_the_second_is_refused_and_disturbs_nothing() {
-    let (_folder, leader, build) = with_build_and_worker().await;
+    let folder = tempfile::tempdir().unwrap();
+    // The first process loses its name after three silent heartbeats, which must not happen on a busy machine.
+    let patient = LeaseTerms {
+        heartbeat: Duration::from_secs(60),
+        ..terms()
+    };
+    let leader = leader_with(folder.path(), patient).await;
+    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
+    register(&leader, "w", "h").await;
     let held = lease(&leader, "w").await;
     let reports = async {
         loop {

@@ -119,29 +119,43 @@ impl<T: Send + Sync + 'static> Latest<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::time::sleep;
+    use tokio::sync::oneshot;
+
+    fn keep_current_for(latest: &Latest<u32>, time: Duration) {
+        latest.seen.lock().unwrap().as_mut().unwrap().current_until = Instant::now() + time;
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_slow_read_is_not_waited_for_if_an_old_value_will_do() {
         let latest = Arc::new(Latest::default());
-        let read = |value: u32, took: Duration| {
-            latest.get(true, move |_| async move {
-                sleep(took).await;
-                Ok(Arc::new(value))
-            })
+        let read = |old_will_do: bool, value: u32| {
+            latest.get(old_will_do, move |_| async move { Ok(Arc::new(value)) })
         };
-        let slow = Duration::from_secs(2);
-        assert_eq!(*read(1, Duration::ZERO).await.unwrap(), 1);
-        assert_eq!(*read(2, Duration::ZERO).await.unwrap(), 1);
-        sleep(PAUSE_MIN).await;
-        assert_eq!(*read(3, slow).await.unwrap(), 1);
-        // Only one request reads, and no other waits for it, so 4 is never seen.
-        assert_eq!(*read(4, slow).await.unwrap(), 1);
-        assert!(Arc::strong_count(&latest) <= 2);
-        assert_eq!(
-            *latest.get(false, |_| async { Ok(Arc::new(5)) }).await.unwrap(),
-            3
+        let start = Instant::now();
+        assert_eq!(*read(true, 1).await.unwrap(), 1);
+        assert!(
+            latest
+                .last(|seen| seen.current_until >= start + PAUSE_MIN)
+                .is_some()
         );
+        keep_current_for(&latest, Duration::from_secs(3600));
+        assert_eq!(*read(true, 2).await.unwrap(), 1);
+
+        keep_current_for(&latest, Duration::ZERO);
+        let (begin, has_begun) = oneshot::channel();
+        let (end, may_end) = oneshot::channel();
+        let slow = latest.get(true, |_| async {
+            begin.send(()).unwrap();
+            may_end.await?;
+            Ok(Arc::new(3))
+        });
+        assert_eq!(*slow.await.unwrap(), 1);
+        has_begun.await.unwrap();
+        // Only one request reads, and no other waits for it, so 4 is never seen.
+        assert_eq!(*read(true, 4).await.unwrap(), 1);
+        assert!(Arc::strong_count(&latest) <= 2);
+        end.send(()).unwrap();
+        assert_eq!(*read(false, 5).await.unwrap(), 3);
     }
 
     #[tokio::test(flavor = "multi_thread")]
