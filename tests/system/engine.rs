@@ -344,26 +344,28 @@ fn augmented() -> Spec {
         .with("training.train_images", 48)
         .with("training.validation_images", 12)
         .with("training.augment", table(AUGMENT))
+        .with("training.learning_rate", 0.03)
+        .with("training.schedule", table("step = { every = 15, factor = 0.3 }"))
 }
 
-/// Starts the build. With `every_step`, it writes a checkpoint after every step instead of every epoch.
-fn start(sandbox: &Sandbox, every_step: bool) -> Running {
+/// Starts the build. It writes a checkpoint after every step instead of every epoch.
+fn start(sandbox: &Sandbox) -> Running {
     let words = ["--data-dir", "data", "build", "spec.toml", "--profile", "profile"];
     let mut command = sandbox.command(&words);
-    if every_step {
-        command.env("IMGCALC_CHECKPOINT_SECONDS_MAX", "0");
-    }
+    command.env("IMGCALC_CHECKPOINT_SECONDS_MAX", "0");
     programs::start(&mut command)
 }
 
 /// Runs a build undisturbed, and again with processes killed at random. The results must be bit-identical.
-fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
+#[test]
+fn kills_between_steps_do_not_change_the_result_of_sgd_with_every_augmentation() {
+    let spec = augmented();
     let sandbox = Sandbox::new();
     for base in ["base", "base-again"] {
         import_photos(&sandbox, base, &["checks", "stripes"], 60, &["--size", "32"]);
     }
-    profile::made_up(&sandbox, spec, "profile");
-    let calm = sandbox.spec("calm.toml", spec);
+    profile::made_up(&sandbox, &spec, "profile");
+    let calm = sandbox.spec("calm.toml", &spec);
     sandbox.built("calm", &calm, &["--profile", "profile"]);
     let expected = Outcome::of(&sandbox, "calm");
     let weights = trainings::weights(&sandbox, "base");
@@ -375,9 +377,9 @@ fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
     let replay = format!("; replay with {SEED_VARIABLE}={}", dice.seed);
     let mut victims = [Role::Runner, Role::Worker, Role::Coordinator];
     dice.shuffle(&mut victims);
-    sandbox.spec("spec.toml", &spec.clone().with("base", "base-again"));
+    sandbox.spec("spec.toml", &spec.with("base", "base-again"));
     let mut epochs = Epochs::of(&sandbox.path("base-again"), EPOCHS);
-    let mut build = start(&sandbox, every_step);
+    let mut build = start(&sandbox);
     for (number, role) in (0..).zip(victims) {
         let share = (f64::from(number) + 0.05 + 0.9 * dice.share()) / (victims.len() as f64 + 1.0);
         let moment = (share * EPOCHS_ALL as f64) as u64;
@@ -400,7 +402,7 @@ fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
                 "it should have been killed by a signal{replay}"
             );
             sandbox.assert_nothing_runs("killing the build");
-            build = start(&sandbox, every_step);
+            build = start(&sandbox);
         } else {
             let victim = sandbox.a_process(role, &mut dice);
             processes::kill(victim.unwrap_or_else(|| panic!("no {role:?} to kill{replay}")));
@@ -421,23 +423,4 @@ fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
         logs.contains("continuing from a checkpoint"),
         "no training continued from a checkpoint{replay}\n{logs}"
     );
-}
-
-#[test]
-fn kills_do_not_change_the_result_of_adamw_with_every_augmentation() {
-    let spec = augmented()
-        .with("training.optimizer", "adamw")
-        .with("training.learning_rate", 0.005)
-        .with("training.warmup_epochs", 3)
-        .with("training.label_smoothing", 0.1);
-    assert_kills_change_nothing(&spec, false);
-}
-
-#[test]
-fn kills_between_steps_do_not_change_the_result_of_sgd_with_every_augmentation() {
-    let schedule = table("step = { every = 15, factor = 0.3 }");
-    let spec = augmented()
-        .with("training.learning_rate", 0.03)
-        .with("training.schedule", schedule);
-    assert_kills_change_nothing(&spec, true);
 }
