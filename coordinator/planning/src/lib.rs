@@ -33,6 +33,9 @@ pub mod explore;
 
 pub mod plan;
 
+#[cfg(test)]
+mod methods;
+
 pub mod deploy;
 pub mod placement;
 

@@ -33,7 +33,7 @@ mod stage;
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod trial_format;
 mod trials;
 mod work;

@@ -1,15 +1,15 @@
 //! Tests the plan with results in any order and with failures.
 
-mod budget;
+pub(crate) mod budget;
 mod classes;
 mod confirm;
 mod deploy;
-mod design;
+pub(crate) mod design;
 mod embedding;
-mod faster;
+pub(crate) mod faster;
 mod forecast;
-mod joint;
-mod model;
+pub(crate) mod joint;
+pub(crate) mod model;
 mod model_setup;
 mod nets;
 mod recall;
@@ -23,6 +23,7 @@ mod students;
 mod supernet;
 mod training;
 mod trials;
+pub(crate) mod virtual_time;
 
 use super::testing::{build, ended, run};
 use super::{Planned, Readiness, Stage, plan};

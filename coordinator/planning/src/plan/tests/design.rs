@@ -17,7 +17,7 @@ fn resolved(rest: &str, side: u32) -> Result<Build, String> {
         .map_err(|error| error.to_string())
 }
 
-pub(super) fn confirmed() -> Build {
+pub(crate) fn confirmed() -> Build {
     resolved(
         "[training]\npreset = 'small-images'\n[design]\nsizes = [100, 50]\nfactors = [40]\ntuning_images = 300\n[confirm]",
         32,

@@ -9,7 +9,7 @@ use crate::plan::testing::{outcome, run_with};
 const SPEC: &str = "[faster]\nint8 = false\nplain = [[4, 4], [4, 6], [4, 8], [4, 10], [4, 12], [4, 14]]";
 
 /// Students are unsure of every tenth image, and change the answer to every fortieth.
-pub(super) fn made_up(task: &Task) -> Option<Outcome> {
+pub(crate) fn made_up(task: &Task) -> Option<Outcome> {
     let mut found = outcome(task);
     if let (
         Task::Model(ModelTask {

@@ -29,7 +29,7 @@ struct Run {
     accuracy: fn(&TrainTask) -> Option<f64>,
 }
 
-fn resolved(fields: &str) -> Result<Build, String> {
+pub(crate) fn resolved(fields: &str) -> Result<Build, String> {
     let detects = fields.contains("rcnn");
     let mut surroundings = surroundings(if detects { 224 } else { 64 });
     surroundings.dataset.truth = if detects { Truth::Boxes } else { Truth::Classes };

@@ -12,7 +12,7 @@ use imgcalc_shared::random::Random;
 use imgcalc_shared::task::{Answers, Bits, Codec, Guess, ModelStep, Outcome, Storage, Task};
 use std::collections::BTreeMap;
 
-pub(super) fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> {
+pub(crate) fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> {
     resolved_with(more, images, classes, |_| {})
 }
 
