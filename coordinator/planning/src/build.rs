@@ -4,7 +4,6 @@ mod amendment;
 mod classes;
 mod conversions;
 mod identity;
-mod released;
 mod rules;
 mod width;
 
@@ -16,16 +15,16 @@ pub use rules::RULES;
 pub use width::Width;
 
 use crate::bucket::Choice;
-use crate::chain::{Link, Strategy};
 use crate::confirm::Confirm;
 use crate::confirm::curve::spans;
-use crate::confirm::model::{GALLERY_MAX, ModelSetup};
-use crate::design::Design;
-use crate::embedding::EmbeddingSearch;
 use crate::limit::Grant;
+use crate::methods::chain::{Link, Strategy};
+use crate::methods::design::Design;
+use crate::methods::embedding::EmbeddingSearch;
+use crate::methods::model::{GALLERY_MAX, ModelSetup};
+use crate::methods::sensitivity::Sensitivity;
+use crate::methods::students::Faster;
 use crate::search::{Budget, HyperSearch, JointSearch, NetSearch, Slots};
-use crate::sensitivity::Sensitivity;
-use crate::students::Faster;
 use crate::time_budget::TimeBudget;
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
@@ -71,7 +70,7 @@ pub struct Build {
     pub compared: Vec<Strategy>,
     /// The weights from which trainings "from scratch" start.
     pub start: Start,
-    /// Number of independent segments in each round of the chain: see [`crate::chain`].
+    /// Number of independent segments in each round of the chain: see [`crate::methods::chain`].
     pub segments: u16,
     /// Number of buckets that the formats are cut into.
     pub buckets: u16,

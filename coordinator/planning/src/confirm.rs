@@ -28,11 +28,9 @@ pub mod field;
 pub mod gain;
 mod groups;
 pub(crate) mod guard;
-pub mod joint;
 pub mod ladder;
 pub mod levers;
 pub mod mean;
-pub mod model;
 pub mod paired;
 pub mod recall;
 pub mod recipe;
@@ -43,10 +41,14 @@ mod simulation;
 
 // Its path up to version 0.4.0.
 #[doc(hidden)]
-pub use crate::students as faster;
+pub use crate::methods::students as faster;
 
 pub use groups::GROUPS_MIN;
 
+#[doc(hidden)]
+pub use crate::methods::joint::findings as joint;
+#[doc(hidden)]
+pub use crate::methods::model;
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::{Format, Size};

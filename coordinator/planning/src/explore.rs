@@ -3,21 +3,18 @@
 mod assemble;
 mod bytes;
 mod detection;
-mod nets;
 mod recommendation;
 mod refinement;
-mod strategies;
 #[cfg(test)]
 mod tests;
-mod trials;
 
 use crate::build::BuildId;
-use crate::chain::control::Control;
 use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
-use crate::design::DesignFacts;
-use crate::embedding::EmbeddingFacts;
-use crate::sensitivity::SensitivityFacts;
+use crate::methods::chain::control::Control;
+use crate::methods::design::DesignFacts;
+use crate::methods::embedding::EmbeddingFacts;
+use crate::methods::sensitivity::SensitivityFacts;
 use imgcalc_shared::detection::MeanPrecision;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::InferenceTime;
@@ -25,13 +22,15 @@ use imgcalc_shared::task::{EpochPoint, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 
+pub use crate::methods::chain::strategies::{CriticalPath, StrategyFacts, StrategyTraining, critical_path};
+pub use crate::methods::nets::findings::{NetCandidate, NetSearchFacts, NetStatus};
+pub use crate::methods::trials::findings::{
+    BestTrial, Scored, SearchFacts, SearchFound, TrialContext, TrialFacts, TrialStatus,
+};
 pub use assemble::{Deployed, Division, Findings, TrainedLink, best_batch};
 pub use bytes::{BytesRead, TrainingBytes};
-pub use nets::{NetCandidate, NetSearchFacts, NetStatus};
 pub use recommendation::Recommendation;
 pub use refinement::Promising;
-pub use strategies::{CriticalPath, StrategyFacts, StrategyTraining, critical_path};
-pub use trials::{BestTrial, Scored, SearchFacts, SearchFound, TrialContext, TrialFacts, TrialStatus};
 
 /// All results of a build, whether it has finished or is still running.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -54,7 +53,7 @@ pub struct Answer {
     pub confirmation: Option<Confirmation>,
     /// What takes its place in a search for a faster model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub faster: Option<crate::students::Speedup>,
+    pub faster: Option<crate::methods::students::Speedup>,
     /// Every feasible format with a known profile, densest first.
     pub candidates: Vec<Candidate>,
     /// The reference, then the others with the largest images first.

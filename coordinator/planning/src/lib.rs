@@ -11,17 +11,11 @@ pub mod time_budget;
 pub mod limit;
 
 pub mod bucket;
-pub mod chain;
 pub mod search;
-
-pub mod design;
-pub mod embedding;
-pub mod sensitivity;
 
 pub mod performance;
 
 pub mod confirm;
-pub mod students;
 pub mod versions;
 
 pub mod build;
@@ -33,8 +27,8 @@ pub mod explore;
 
 pub mod plan;
 
-#[cfg(test)]
-mod methods;
+pub mod methods;
+mod released;
 
 pub mod deploy;
 pub mod placement;
@@ -45,4 +39,14 @@ pub mod any_build;
 
 // Its path up to version 0.4.0.
 #[doc(hidden)]
-pub use students::predict;
+pub use crate::methods::chain;
+#[doc(hidden)]
+pub use crate::methods::design;
+#[doc(hidden)]
+pub use crate::methods::embedding;
+#[doc(hidden)]
+pub use crate::methods::sensitivity;
+#[doc(hidden)]
+pub use crate::methods::students;
+#[doc(hidden)]
+pub use methods::students::predict;

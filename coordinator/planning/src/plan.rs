@@ -8,23 +8,18 @@
 //! does not wait for the chain. The baseline trainings do not wait for anything, unless the training batch size is
 //! chosen by profiling.
 
-mod chain;
 mod columns;
 pub(crate) mod confirm;
 mod cutoff;
 mod deploy;
-mod design;
-mod draft;
-mod embedding;
+pub(crate) mod draft;
 mod forecast;
-mod joint;
-mod nets;
 mod outlook;
 mod pace;
 mod path;
 mod prices;
-mod profile;
-mod recipe;
+pub(crate) mod profile;
+pub(crate) mod recipe;
 mod rehearsal;
 mod results;
 mod retime;
@@ -34,12 +29,16 @@ mod stage;
 pub mod testing;
 #[cfg(test)]
 pub(crate) mod tests;
-mod trial_format;
-mod trials;
-mod work;
+pub(crate) mod work;
 
 use crate::build::Build;
 use crate::explore::{Answer, Findings};
+use crate::methods::chain::rounds as chain;
+use crate::methods::design::scoring as design;
+use crate::methods::joint;
+use crate::methods::nets::plan as nets;
+use crate::methods::trials::plan as trials;
+pub use crate::methods::trials::plan::Trials;
 use crate::performance::is_better_than_guessing;
 pub use confirm::ConfirmProgress;
 use draft::Draft;
@@ -57,7 +56,6 @@ pub use scaling::{Scaling, SimulatedPool, Timeline};
 use serde::{Deserialize, Serialize};
 pub use stage::Stage;
 use std::collections::BTreeSet;
-pub use trials::Trials;
 pub use work::Work;
 
 /// A task of the plan.
@@ -349,7 +347,7 @@ fn unknown_start(build: &Build, results: &dyn Results) -> Option<String> {
 
 /// Explains why a search has no best trial or net. `trained` is the most accurate of those that did
 /// not fail.
-fn nothing_learned(what: &str, trained: Option<&Trained>) -> String {
+pub(crate) fn nothing_learned(what: &str, trained: Option<&Trained>) -> String {
     match trained {
         None => format!("every {what} failed; `imgcalc logs` shows why"),
         Some(trained) if trained.detected.is_some() => format!(
@@ -392,7 +390,7 @@ fn baselines(draft: &mut Draft) {
 }
 
 /// The whole training of the spec's net, from the build's initial weights. `batch` is the measured batch size, if it was measured.
-fn training_of_spec(build: &Build, input: Input, batch: Option<u32>) -> TrainTask {
+pub(crate) fn training_of_spec(build: &Build, input: Input, batch: Option<u32>) -> TrainTask {
     TrainTask {
         dataset: build.dataset,
         images: build.images,
@@ -408,7 +406,7 @@ fn training_of_spec(build: &Build, input: Input, batch: Option<u32>) -> TrainTas
 }
 
 /// That training as a task, or else the shorter one that starts from the weights of `parent`.
-fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u32>) -> Task {
+pub(crate) fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u32>) -> Task {
     let mut task = training_of_spec(build, input, batch);
     if let Some(parent) = parent {
         task.hyper = build.hyper(true, batch);

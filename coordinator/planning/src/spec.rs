@@ -3,16 +3,11 @@
 mod aliases;
 mod check;
 mod confirm;
-mod design;
-mod embedding;
-mod faster;
 pub mod folder;
-mod joint;
 pub mod preset;
 mod protect;
-mod resolve;
+pub(crate) mod resolve;
 mod search;
-mod sensitivity;
 mod space;
 mod syntax;
 #[doc(hidden)]
@@ -20,8 +15,8 @@ pub(crate) mod testing;
 mod training;
 
 use crate::bucket::Choice;
-use crate::confirm::model::Store;
 use crate::limit::Limit;
+use crate::methods::model::Store;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{BlockShape, Sampling};
@@ -30,14 +25,14 @@ use imgcalc_shared::task::Files;
 use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 
+pub use crate::methods::design::spec::DesignSpec;
+pub use crate::methods::embedding::spec::{EmbeddingSpec, Method};
+pub use crate::methods::sensitivity::spec::SensitivitySpec;
+pub use crate::methods::students::spec::{FasterFacts, FasterSpec};
 pub use confirm::{ConfirmSpec, Share};
-pub use design::DesignSpec;
-pub use embedding::{EmbeddingSpec, Method};
-pub use faster::{FasterFacts, FasterSpec};
 pub use protect::ClassList;
 pub use resolve::{DatasetFacts, SourceFacts, Surroundings, match_labels};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
-pub use sensitivity::SensitivitySpec;
 pub use syntax::toml_error;
 pub use training::{Auto, BatchSize, InputSpec, StartSpec, TrainingPreset, TrainingSpec};
 
@@ -71,7 +66,7 @@ pub struct Spec {
     pub preset: Option<String>,
     /// The fields as written, if a preset applies.
     #[serde(skip)]
-    overrides: Option<toml::Table>,
+    pub(crate) overrides: Option<toml::Table>,
     /// How the formats to train are found: `chain`, `design`, `embedding`, `embedding_and_chain` or `sensitivity`.
     #[serde(default)]
     pub method: Method,
@@ -164,7 +159,7 @@ pub struct BucketSpec {
 #[serde(deny_unknown_fields, default)]
 pub struct ChainSpec {
     /// Number of segments into which the formats of a round are split, so that they can be trained in parallel, one
-    /// worker per segment. Without it, the chain is a tree. [`crate::chain`] describes the gain and the cost.
+    /// worker per segment. Without it, the chain is a tree. [`crate::methods::chain`] describes the gain and the cost.
     pub segments: Option<u16>,
 }
 
@@ -240,7 +235,7 @@ pub fn net_table(net: &Net) -> Vec<String> {
     std::iter::once("[net]".to_string()).chain(lines).collect()
 }
 
-fn default_net() -> Net {
+pub(crate) fn default_net() -> Net {
     Net::SmallResnet {
         width: 16,
         blocks: vec![1, 1, 1],

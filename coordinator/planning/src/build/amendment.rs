@@ -2,8 +2,7 @@
 
 use super::{Build, is_class};
 use crate::confirm::{Confirm, Goal};
-use crate::limit::other_unit;
-use crate::limit::{CutScope, Cutoff, Grant};
+use crate::limit::{CutScope, Cutoff, Grant, other_unit};
 use crate::search::{Budget, PARALLEL_MAX};
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};

@@ -5,9 +5,9 @@
 
 use super::{Build, BuildId, is_served, profile_batch};
 use crate::confirm::Confirm;
-use crate::confirm::model::ModelSetup;
-use crate::design::Design;
-use crate::students::Faster;
+use crate::methods::design::Design;
+use crate::methods::model::ModelSetup;
+use crate::methods::students::Faster;
 use crate::versions::BuildVersions;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Model;

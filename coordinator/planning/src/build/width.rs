@@ -42,7 +42,7 @@ impl Build {
         self.width.map_or(1, |width| width.workers.max(1).into())
     }
 
-    /// Whether its chain is a tree, which fills any pool and gives the same results on each: see [`crate::chain::levels`].
+    /// Whether its chain is a tree, which fills any pool and gives the same results on each: see [`crate::methods::chain::levels`].
     pub fn has_levels(&self) -> bool {
         self.width.is_some_and(|width| !width.keeps_segments)
     }

@@ -13,8 +13,8 @@ use imgcalc_shared::model::{Answer, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Clustering, firsts};
-use super::model::ModelSetup;
 use super::{Confirm, binomial};
+use crate::methods::model::ModelSetup;
 
 /// The default recall, and the least to which a large `lose` lowers it.
 const RECALL: f64 = 0.8;

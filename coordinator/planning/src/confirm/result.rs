@@ -3,13 +3,13 @@
 
 use super::curve::EqualAccuracy;
 use super::gain::{SpeedupParts, WrongReference};
-use super::joint::JointFindings;
-use super::model::ModelFindings;
 use super::paired::Score;
 use super::recall::ClassCheck;
 use super::recipe::Recipes;
 use super::search::Tried;
 use super::{Confirm, Goal};
+use crate::methods::joint::findings::JointFindings;
+use crate::methods::model::ModelFindings;
 use crate::performance::measured;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;

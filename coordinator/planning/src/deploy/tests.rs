@@ -222,7 +222,7 @@ fn a_search_with_enough_unseen_images_is_confirmed_and_keeps_its_id() {
 
 #[test]
 fn every_method_recommends_formats_and_reaches_a_confirmation_and_a_deployment() {
-    let sensitivity = testing::sensitivity(crate::sensitivity::Design::Factorial, 20);
+    let sensitivity = testing::sensitivity(crate::methods::sensitivity::Design::Factorial, 20);
     for mut build in [
         testing::build(),
         testing::embedding(true),

@@ -5,15 +5,15 @@ use super::{
 };
 use crate::bucket::Buckets;
 use crate::build::Build;
-use crate::chain::control::Control;
-use crate::chain::{Link, Strategy};
-use crate::confirm::model::ImageAnswers;
 use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
-use crate::design::DesignFacts;
-use crate::embedding::EmbeddingFacts;
+use crate::methods::chain::control::Control;
+use crate::methods::chain::{Link, Strategy};
+use crate::methods::design::DesignFacts;
+use crate::methods::embedding::EmbeddingFacts;
+use crate::methods::model::ImageAnswers;
+use crate::methods::sensitivity::{Cost, SensitivityFacts, analyse};
 use crate::performance::{bucket_maxima, measured};
-use crate::sensitivity::{Cost, SensitivityFacts, analyse};
 use crate::time_budget::References;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::{AccessProfile, ExecuteProfile, InferenceTime};
@@ -78,8 +78,8 @@ pub struct Findings {
     pub execute_found: BTreeMap<InputShape, ExecuteProfile>,
     /// The latest confirmation, once it has ended.
     pub confirmation: Option<Confirmation>,
-    pub faster: Option<crate::students::Speedup>,
-    pub best_so_far: Option<crate::students::BestSoFar>,
+    pub faster: Option<crate::methods::students::Speedup>,
+    pub best_so_far: Option<crate::methods::students::BestSoFar>,
     /// A model's answers to the tested images, as originals and in [`Confirmation::featured`].
     pub model_answers: Vec<ImageAnswers>,
     /// Final trainings, in the order in which they were requested.

@@ -2,7 +2,7 @@
 
 use super::{Answer, Candidate, Query};
 use crate::confirm::result::Contender;
-use crate::embedding::{best_within, ranked_for_bytes};
+use crate::methods::embedding::{best_within, ranked_for_bytes};
 use crate::time_budget::{References, TimeBudget};
 use imgcalc_shared::task::{Files, Storage};
 use std::collections::BTreeMap;

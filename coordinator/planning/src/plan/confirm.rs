@@ -5,23 +5,22 @@
 //! a machine to itself.
 
 mod cut;
-mod fields;
-mod joint;
-mod judge;
+pub(crate) mod fields;
+pub(crate) mod judge;
 mod ladders;
-pub(crate) mod model;
-mod released;
 mod sides;
 mod times;
 
 use super::draft::Draft;
-use super::joint::FinalTest;
-use super::{Stage, Work, design, recipe, training};
+use super::{Stage, Work, recipe, training};
 use crate::confirm::field::nearly_lossless;
 use crate::confirm::paired::Score;
 use crate::confirm::result::{Avif, beats_guessing};
 use crate::confirm::search::{Searched, Tried};
 use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
+use crate::methods::design::scoring as design;
+use crate::methods::joint::FinalTest;
+use crate::methods::model::plan as model;
 pub(super) use cut::tests_model;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::release::Release;
@@ -29,7 +28,7 @@ use imgcalc_shared::task::{
     Answers, Codec, ColumnsTask, Encoding, EvaluateTask, Evaluated, Input, Outcome, Storage, Task, TaskId,
 };
 use imgcalc_shared::training::Net;
-use sides::{Side, Sides};
+pub(crate) use sides::{Side, Sides};
 
 /// Maximum number of validation images for the curve of a short training on files. Its net is scored on all of them afterwards.
 const CURVE_IMAGES: u32 = 128;
@@ -54,25 +53,25 @@ pub(crate) enum Pending {
 }
 
 /// The nets of a finalist or of the reference, one per seed.
-struct Nets<'a> {
-    storage: Storage,
+pub(crate) struct Nets<'a> {
+    pub(crate) storage: Storage,
     /// The training of the first seed.
-    task: TaskId,
-    evaluated: Vec<&'a Evaluated>,
+    pub(crate) task: TaskId,
+    pub(crate) evaluated: Vec<&'a Evaluated>,
 }
 
 /// What a search has tried, and the nets of its finalists.
-struct Finalists<'a> {
-    tried: Vec<Tried>,
-    nets: Vec<Nets<'a>>,
+pub(crate) struct Finalists<'a> {
+    pub(crate) tried: Vec<Tried>,
+    pub(crate) nets: Vec<Nets<'a>>,
 }
 
 pub(crate) struct Confirming<'d, 'a> {
     pub(crate) draft: &'d mut Draft<'a>,
     pub(crate) request: &'a Confirm,
-    unknown: usize,
+    pub(crate) unknown: usize,
     pub(crate) ahead: Sides<Work>,
-    avif: Avif,
+    pub(crate) avif: Avif,
 }
 
 /// Plans the confirmation, if the build has one. `can_start` says whether the profile and the recipe are known, and `test` is
@@ -322,7 +321,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// Trains and scores a candidate of a search. `None` until both its result and the reference's are known.
-    fn tried(&mut self, name: Storage) -> Option<Tried> {
+    pub(crate) fn tried(&mut self, name: Storage) -> Option<Tried> {
         let (request, reference) = (self.request, Storage::Files(self.draft.build.reference()));
         let (measure, images) = (request.measure, request.search_images);
         let [own, reference] = [name, reference].map(|storage| {
@@ -428,7 +427,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// Runs the net of a planned training on these images.
-    fn run_net(
+    pub(crate) fn run_net(
         &mut self,
         storage: Storage,
         net: Net,

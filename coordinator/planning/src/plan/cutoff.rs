@@ -6,7 +6,7 @@ use crate::build::Build;
 use imgcalc_shared::task::{FasterStep, ModelStep, Task, TaskId};
 use std::collections::BTreeSet;
 
-pub(super) struct Cuts {
+pub(crate) struct Cuts {
     /// The order of the last result that the searches use, and the same for the choice of finalists.
     searches: Option<u64>,
     choices: Option<u64>,
@@ -16,11 +16,11 @@ pub(super) struct Cuts {
     /// Whether the confirmation can do without the tasks that it is planning.
     pub(super) is_optional: bool,
     /// The stages that have lost tasks so far.
-    pub(super) stages: BTreeSet<Stage>,
+    pub(crate) stages: BTreeSet<Stage>,
 }
 
 /// The results up to an order.
-pub(super) struct EndedBy<'a> {
+pub(crate) struct EndedBy<'a> {
     results: &'a dyn Results,
     order: u64,
 }
@@ -48,7 +48,7 @@ impl Cuts {
         }
     }
 
-    pub(super) fn end_choices(&self) -> bool {
+    pub(crate) fn end_choices(&self) -> bool {
         self.choices.is_some()
     }
 

@@ -121,7 +121,7 @@ pub(super) fn repeat(draft: &mut Draft) -> bool {
 /// The net of the build's design that suits an input.
 fn designed(draft: &mut Draft, input: Input) -> Option<TaskId> {
     let has_net_on_pixels = draft.build.design.as_ref()?.has_net_on_pixels();
-    super::design::parent(draft, input, has_net_on_pixels)
+    crate::methods::design::scoring::parent(draft, input, has_net_on_pixels)
 }
 
 /// What a final training starts with.

@@ -14,45 +14,45 @@ use std::collections::btree_map::Entry;
 pub(crate) struct Draft<'a> {
     pub(crate) build: &'a Build,
     /// Formats that fit the images of the dataset, densest first.
-    pub(super) feasible: &'a [Format],
-    pub(super) results: &'a dyn Results,
+    pub(crate) feasible: &'a [Format],
+    pub(crate) results: &'a dyn Results,
     pub(crate) findings: Findings,
     /// Why the results so far make the rest pointless.
-    pub(super) refused: Option<String>,
-    pub(super) cuts: Cuts,
+    pub(crate) refused: Option<String>,
+    pub(crate) cuts: Cuts,
     planned: Vec<Planned>,
     index: BTreeMap<TaskId, usize>,
     columns: BTreeMap<Family, TaskId>,
     /// For each format to deploy, its training in the chain at the time the final training was requested.
-    pub(super) links_before: BTreeMap<Format, Option<TaskId>>,
+    pub(crate) links_before: BTreeMap<Format, Option<TaskId>>,
     /// The first round of the chain after the request for a confirmation, once all earlier ones have ended.
-    pub(super) confirmed_before: Option<usize>,
+    pub(crate) confirmed_before: Option<usize>,
 }
 
 /// The state of a planned task, according to the results so far.
 #[derive(Clone, Copy)]
-pub(super) struct WantedTask<'a> {
-    pub(super) id: TaskId,
+pub(crate) struct WantedTask<'a> {
+    pub(crate) id: TaskId,
     /// Whether this call added the task to the plan.
-    pub(super) is_new: bool,
+    pub(crate) is_new: bool,
     /// Whether the budget has left it out of the plan. It then counts as abandoned.
-    pub(super) is_cut: bool,
-    pub(super) status: Readiness,
-    pub(super) outcome: Option<&'a Outcome>,
+    pub(crate) is_cut: bool,
+    pub(crate) status: Readiness,
+    pub(crate) outcome: Option<&'a Outcome>,
 }
 
 impl WantedTask<'_> {
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.status.has_ended()
     }
 
-    pub(super) fn is_abandoned(&self) -> bool {
+    pub(crate) fn is_abandoned(&self) -> bool {
         self.status == Readiness::Quarantined
     }
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(build: &'a Build, feasible: &'a [Format], results: &'a dyn Results) -> Self {
+    pub(crate) fn new(build: &'a Build, feasible: &'a [Format], results: &'a dyn Results) -> Self {
         let compared = build.compared.iter().map(|&strategy| (strategy, Vec::new()));
         Draft {
             build,
@@ -74,7 +74,7 @@ impl<'a> Draft<'a> {
 
     /// Adds a task to the plan. Its dependencies follow from the task itself: the columns that it reads and
     /// the training that it starts from.
-    pub(super) fn want(&mut self, task: Task, stage: Stage) -> WantedTask<'a> {
+    pub(crate) fn want(&mut self, task: Task, stage: Stage) -> WantedTask<'a> {
         let columns = match &task {
             Task::Columns(_) => None,
             Task::Train(TrainTask {
@@ -87,7 +87,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Like [`Draft::want`], for a task that reads the columns made by the task `columns`.
-    pub(super) fn want_after(&mut self, columns: Option<TaskId>, task: Task, stage: Stage) -> WantedTask<'a> {
+    pub(crate) fn want_after(&mut self, columns: Option<TaskId>, task: Task, stage: Stage) -> WantedTask<'a> {
         let id = self.results.id_of(&task, &self.build.versions);
         if self.cuts.leave_out(id, &task, stage, self.results) {
             return WantedTask {
@@ -109,7 +109,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Adds a task to the plan, unless it is already there or the budget leaves it out.
-    pub(super) fn add(&mut self, planned: Planned) {
+    pub(crate) fn add(&mut self, planned: Planned) {
         if self
             .cuts
             .leave_out(planned.id, &planned.task, planned.stage, self.results)
@@ -126,12 +126,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The results that searches may use: none from after their cutoff.
-    pub(super) fn search_results(&self) -> EndedBy<'a> {
+    pub(crate) fn search_results(&self) -> EndedBy<'a> {
         self.cuts.search_results(self.results)
     }
 
     /// Plans a step of a confirmation that the budget may leave out.
-    pub(super) fn optionally<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn optionally<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> T {
         let before = std::mem::replace(&mut self.cuts.is_optional, true);
         let result = step(self);
         self.cuts.is_optional = before;
@@ -151,7 +151,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    pub(super) fn tasks(&self) -> &[Planned] {
+    pub(crate) fn tasks(&self) -> &[Planned] {
         &self.planned
     }
 
@@ -176,7 +176,7 @@ impl<'a> Draft<'a> {
     }
 
     /// A training that has been planned.
-    pub(super) fn training(&self, id: &TaskId) -> Option<&TrainTask> {
+    pub(crate) fn training(&self, id: &TaskId) -> Option<&TrainTask> {
         if let Task::Train(task) = &self.planned[*self.index.get(id)?].task {
             Some(task)
         } else {
@@ -185,7 +185,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The training of a format in the chain, if it has a result.
-    pub(super) fn link(&self, format: Format) -> Option<TaskId> {
+    pub(crate) fn link(&self, format: Format) -> Option<TaskId> {
         let is_link = |planned: &&Planned| {
             planned.stage == Stage::Chain
                 && planned.status == Readiness::Done
@@ -197,7 +197,7 @@ impl<'a> Draft<'a> {
     /// The task that makes the columns of a family; added to the plan on first use. It makes the columns for
     /// all quantisation factors, each with the largest keeps in the space, because reading and transforming
     /// the images is most of the work.
-    pub(super) fn columns(&mut self, family: Family) -> WantedTask<'a> {
+    pub(crate) fn columns(&mut self, family: Family) -> WantedTask<'a> {
         if let Some(&id) = self.columns.get(&family) {
             return self.wanted(id, self.planned[self.index[&id]].status, false);
         }
@@ -223,7 +223,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The task that makes the columns that a training on this format reads.
-    pub(super) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
+    pub(crate) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
         // A design and a joint search train on few of their formats.
         let has_strong_rivals = self
             .build
@@ -244,12 +244,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The training of a design's shared net, once it is planned and unless it was abandoned.
-    pub(super) fn shared_net(&self) -> Option<TaskId> {
+    pub(crate) fn shared_net(&self) -> Option<TaskId> {
         self.findings.design.as_ref().map(|design| design.shared_net)
     }
 
     /// Whether the net and the augmentation work on images of these files' size.
-    pub(super) fn takes(&self, encoding: Encoding) -> bool {
+    pub(crate) fn takes(&self, encoding: Encoding) -> bool {
         let build = self.build;
         let Some(size) = encoding.scaled(build.size) else {
             return false;
@@ -269,7 +269,7 @@ impl<'a> Draft<'a> {
 
     /// Returns the findings and the tasks, sorted by stage. Within a stage, tasks stay in the order in which
     /// they were planned.
-    pub(super) fn finish(self) -> (Vec<Planned>, Findings) {
+    pub(crate) fn finish(self) -> (Vec<Planned>, Findings) {
         let mut planned = self.planned;
         if !self.cuts.stages.is_empty() {
             super::cutoff::drop_unread_columns(&mut planned);

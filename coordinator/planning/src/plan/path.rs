@@ -5,9 +5,9 @@
 
 use super::{Plan, Planned, Stage};
 use crate::build::Build;
-use crate::chain::{Link, Strategy};
 pub use crate::explore::CriticalPath;
 use crate::explore::critical_path;
+use crate::methods::chain::{Link, Strategy};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::TaskId;
 use std::collections::BTreeMap;

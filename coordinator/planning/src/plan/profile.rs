@@ -4,8 +4,8 @@
 use super::Stage;
 use super::draft::Draft;
 use crate::build::Build;
-use crate::design::Design;
 use crate::explore::{Findings, best_batch};
+use crate::methods::design::Design;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, by_family};
 use imgcalc_shared::release::Release;
@@ -31,7 +31,7 @@ pub(super) fn plan(draft: &mut Draft) {
 
 /// The class for later tasks whose times are compared with the profile's. If the build has moved before they have ended, the profile
 /// is measured there too, and replaces the earlier one from this point of the plan on. `None` until then.
-pub(super) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<Task>) -> Option<&'a str> {
+pub(crate) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<Task>) -> Option<&'a str> {
     let class = draft.class_for(draft.build.class(), |class| {
         [inference_tasks(draft, class), later(class)].concat()
     });
@@ -65,7 +65,7 @@ pub(super) fn inference_tasks(draft: &Draft, class: &str) -> Vec<Task> {
     all
 }
 
-pub(super) fn access(build: &Build, formats: Vec<Format>, class: &str) -> Task {
+pub(crate) fn access(build: &Build, formats: Vec<Format>, class: &str) -> Task {
     Task::ProfileAccess(AccessTask {
         dataset: build.dataset,
         formats,
@@ -75,7 +75,7 @@ pub(super) fn access(build: &Build, formats: Vec<Format>, class: &str) -> Task {
     })
 }
 
-pub(super) fn execute(build: &Build, net: &Net, shape: InputShape, class: &str) -> Task {
+pub(crate) fn execute(build: &Build, net: &Net, shape: InputShape, class: &str) -> Task {
     Task::ProfileExecute(ExecuteTask {
         net: net.clone(),
         shape,

@@ -125,7 +125,7 @@ fn measure(draft: &mut Draft, net: &Net) {
 }
 
 /// These hyper-parameters with the point of the best trial, if there is one. The epochs stay.
-pub(super) fn with_best_trial(build: &Build, own: Hyper, trials: &SearchFacts) -> Hyper {
+pub(crate) fn with_best_trial(build: &Build, own: Hyper, trials: &SearchFacts) -> Hyper {
     let epochs = own.epochs;
     // The point was validated against the search's number of epochs, so its warm-up may be longer than this training.
     let longest = Hyper {
@@ -146,7 +146,7 @@ pub(super) fn with_best_trial(build: &Build, own: Hyper, trials: &SearchFacts) -
 }
 
 /// The same training on another input. A found augmentation was tried on only one format; where it is impossible, the spec's is used.
-pub(super) fn on_input(build: &Build, task: &TrainTask, input: Input) -> TrainTask {
+pub(crate) fn on_input(build: &Build, task: &TrainTask, input: Input) -> TrainTask {
     let mut task = TrainTask {
         input,
         ..task.clone()

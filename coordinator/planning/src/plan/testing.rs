@@ -2,14 +2,14 @@
 
 use super::{Ended, Plan, Readiness, plan};
 use crate::build::{Build, BuildId};
-use crate::chain::Strategy;
 use crate::confirm::Confirm;
-use crate::embedding::EmbeddingSearch;
+use crate::methods::chain::Strategy;
+use crate::methods::embedding::EmbeddingSearch;
+use crate::methods::sensitivity::{Design, Sensitivity, choose};
 use crate::search::{
     Algorithm, Budget, Domain, Epochs, HyperSearch, MachineTime, NetAlgorithm, NetName, NetSearch, NetSpace,
     Parameters, Search,
 };
-use crate::sensitivity::{Design, Sensitivity, choose};
 use crate::spec::testing::surroundings;
 use crate::spec::{ConfirmSpec, Spec};
 use imgcalc_shared::task::{Outcome, Task, TaskId};

@@ -2,12 +2,12 @@
 
 use crate::build::Build;
 use crate::confirm::Confirm;
-use crate::confirm::model::{PROBED_IMAGES, SCREENED_IMAGES};
-use crate::students::{LEGS, TRANSFER_SHARE, TRIAL_SHARE};
+use crate::methods::model::{PROBED_IMAGES, SCREENED_IMAGES};
+use crate::methods::students::{LEGS, TRANSFER_SHARE, TRIAL_SHARE};
 use imgcalc_shared::task::{Codec, Input, ModelStep, Task};
 
 /// Running a net takes about this share of the time of training it.
-pub(super) const FORWARD_SHARE: f64 = 0.3;
+pub(crate) const FORWARD_SHARE: f64 = 0.3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Work {

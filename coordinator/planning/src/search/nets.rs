@@ -286,7 +286,7 @@ impl NetSpace {
     }
 
     /// Draws `count` different nets, or all nets if the space has fewer.
-    pub(super) fn candidates(&self, count: u32, seed: u64) -> Vec<Point> {
+    pub(crate) fn candidates(&self, count: u32, seed: u64) -> Vec<Point> {
         let parameters = self.parameters();
         // A point's string form contains all its values, so different nets have different strings.
         let mut known = HashSet::new();

@@ -24,11 +24,11 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
         spec.chain.segments.unwrap_or(1),
         1..=SEGMENTS_MAX,
     )?;
-    super::design::check(spec)?;
-    super::embedding::check(spec)?;
-    super::sensitivity::check(spec)?;
+    crate::methods::design::spec::check(spec)?;
+    crate::methods::embedding::spec::check(spec)?;
+    crate::methods::sensitivity::spec::check(spec)?;
     super::search::check(spec)?;
-    super::joint::check(spec)?;
+    crate::methods::joint::spec::check(spec)?;
     profile(spec)?;
     if let Some(confirm) = &spec.confirm {
         confirm.check().map_err(|error| error.of("confirm"))?;

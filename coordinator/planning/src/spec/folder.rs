@@ -4,12 +4,12 @@ use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{Format, Quantisation};
 use imgcalc_shared::model::ModelFacts;
 
-use super::faster::{FasterFacts, FasterSpec};
-use super::resolve::model::setup;
 use super::testing;
-use crate::confirm::model::{DEAD_ZONE, ModelSetup};
-use crate::students::Student;
-use crate::students::recipe::FACTOR;
+use crate::methods::model::spec::setup;
+use crate::methods::model::{DEAD_ZONE, ModelSetup};
+use crate::methods::students::Student;
+use crate::methods::students::recipe::FACTOR;
+use crate::methods::students::spec::{FasterFacts, FasterSpec};
 
 /// A model that takes fewer seconds for an image gets a smaller student, and no frozen net.
 pub const LIGHT_SECONDS: f64 = 0.015;

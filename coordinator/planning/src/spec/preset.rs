@@ -94,7 +94,7 @@ pub fn find(
             JOINT_VALIDATION_MAX,
             format!(
                 "input = \"picture\"\n\n{}",
-                super::joint::tables(net, joint.time, epochs, dataset)
+                crate::methods::joint::spec::tables(net, joint.time, epochs, dataset)
             ),
         )
     } else {

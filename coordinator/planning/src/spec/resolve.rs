@@ -4,17 +4,15 @@
 mod baselines;
 mod detector;
 mod images;
-pub(super) mod model;
 mod net;
 mod start;
 
-pub use model::match_labels;
+pub use crate::methods::model::spec::match_labels;
 
 use super::{Method, Spec, StartSpec};
-use crate::build::Build;
-use crate::build::{Width, profile_batch};
-use crate::chain::Strategy;
-use crate::design::Design;
+use crate::build::{Build, Width, profile_batch};
+use crate::methods::chain::Strategy;
+use crate::methods::design::Design;
 use crate::search::{HyperSearch, NetSearch};
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, Truth, UNLABELLED};
@@ -168,7 +166,11 @@ impl Spec {
         spec.build(surroundings, design)
     }
 
-    fn build(&self, surroundings: &Surroundings, design: Option<Design>) -> Result<Build, FieldError> {
+    pub(crate) fn build(
+        &self,
+        surroundings: &Surroundings,
+        design: Option<Design>,
+    ) -> Result<Build, FieldError> {
         let dataset = &surroundings.dataset;
         detector::check(self, dataset.truth)?;
         let mut space = self.space_for(dataset.channels)?;
@@ -188,14 +190,14 @@ impl Spec {
             return Err(FieldError::new("space", value, allowed));
         }
         if design.is_some() {
-            super::design::check_space(&feasible)?;
+            crate::methods::design::spec::check_space(&feasible)?;
         }
         let training = &self.training;
         let images = self.images(dataset)?;
         let sample = dataset.splits.validation.max(dataset.splits.train);
         let allowed = format!("a batch is taken from one split, and the largest has {sample} images");
         let hardware = self.profile.hardware.as_ref().unwrap_or(&surroundings.hardware);
-        let usual = super::joint::profile_batch(self, hardware, dataset.size)
+        let usual = crate::methods::joint::spec::profile_batch(self, hardware, dataset.size)
             .unwrap_or(profile_batch(hardware, dataset.size));
         let batch = self.profile.batch.unwrap_or(usual.min(sample));
         ensure(batch <= sample, "profile.batch", batch, allowed)?;

@@ -1,6 +1,6 @@
 //! `[training]`: a preset, and fields that override it.
 
-use crate::chain::Strategy;
+use crate::methods::chain::Strategy;
 use imgcalc_shared::task::TaskId;
 use imgcalc_shared::training::{Augment, Hyper, Measure, Optimizer, Precision, Representation, Schedule};
 use serde::{Deserialize, Serialize};

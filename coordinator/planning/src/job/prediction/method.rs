@@ -1,8 +1,8 @@
 //! Decides between two rounds which nets answer, so that no row depends on the order of the work.
 
-use crate::confirm::model::ModelSetup;
-use crate::students::Student;
-use crate::students::predict::{Job, Limits, Next, alarm};
+use crate::methods::model::ModelSetup;
+use crate::methods::students::Student;
+use crate::methods::students::predict::{Job, Limits, Next, alarm};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::Students;

@@ -1,6 +1,6 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
-use crate::chain::Strategy;
+use crate::methods::chain::Strategy;
 use crate::methods::tests::{Example, as_of};
 use crate::plan::testing::build;
 use crate::plan::tests::budget::{confirmed, with_short_chain};

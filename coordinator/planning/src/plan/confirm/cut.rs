@@ -15,7 +15,7 @@ const BUDGET: &str = "a larger budget";
 
 impl Pending {
     /// The budget has left a task out.
-    pub(super) fn cut() -> Pending {
+    pub(crate) fn cut() -> Pending {
         Pending::Missing(BUDGET.into())
     }
 
@@ -25,7 +25,7 @@ impl Pending {
 }
 
 /// Whether the test of a model's finalists is among these tasks.
-pub(in crate::plan) fn tests_model(build: &Build, tasks: &[Planned]) -> bool {
+pub(crate) fn tests_model(build: &Build, tasks: &[Planned]) -> bool {
     let first_tested = build.model.as_ref().map(|setup| setup.first_tested);
     let is_test = |planned: &Planned| matches!(&planned.task, Task::Model(task) if Some(task.images.start) == first_tested);
     tasks.iter().any(is_test)
@@ -33,7 +33,7 @@ pub(in crate::plan) fn tests_model(build: &Build, tasks: &[Planned]) -> bool {
 
 impl Confirming<'_, '_> {
     /// Plans a step, and says whether the budget may leave its tasks out.
-    pub(super) fn optional_if<T>(&mut self, is_optional: bool, step: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn optional_if<T>(&mut self, is_optional: bool, step: impl FnOnce(&mut Self) -> T) -> T {
         let before = std::mem::replace(&mut self.draft.cuts.is_optional, is_optional);
         let result = step(self);
         self.draft.cuts.is_optional = before;

@@ -4,8 +4,8 @@ use super::{Confirming, Pending, all};
 use crate::confirm::Goal;
 use crate::confirm::curve::{line, spans};
 use crate::confirm::field::{Candidate, Field, Ranking, Set};
-use crate::design::Estimate;
-use crate::embedding::ranked_for_bytes;
+use crate::methods::design::Estimate;
+use crate::methods::embedding::ranked_for_bytes;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
 use imgcalc_shared::release::Release;
@@ -16,10 +16,10 @@ const PIXEL_BYTES_MAX: usize = 256 << 20;
 /// Reading and decoding matter from this share of a format's inference time.
 const ACCESS_SHARE: f64 = 0.1;
 /// Candidates whose estimate is this much further below the best one than the allowed loss are not tried.
-pub(super) const HOPELESS: f64 = 0.1;
+pub(crate) const HOPELESS: f64 = 0.1;
 
 impl<'a> Confirming<'_, 'a> {
-    pub(super) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
+    pub(crate) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         let next_round = self.draft.confirmed_before.ok_or(Pending::Waits)?;
         if build.design.is_some() {
@@ -59,7 +59,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// What a design has scored: either formats or files.
-    pub(super) fn scored(
+    pub(crate) fn scored(
         &self,
         is_wanted: impl Fn(Storage) -> bool,
     ) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
@@ -106,7 +106,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// Those of these files that the net takes, with their bytes on this many images. There is one list for each size.
-    pub(super) fn measured_files(
+    pub(crate) fn measured_files(
         &mut self,
         mut sizes: Vec<Vec<Encoding>>,
         images: u32,
@@ -193,7 +193,7 @@ impl<'a> Confirming<'_, 'a> {
         ))
     }
 
-    pub(super) fn ranking(&self) -> Ranking {
+    pub(crate) fn ranking(&self) -> Ranking {
         Ranking {
             goal: self.request.goal,
             access_matters: self.access_share() >= ACCESS_SHARE,

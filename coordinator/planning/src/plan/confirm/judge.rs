@@ -24,12 +24,12 @@ const COUNTED_IMAGES_MIN: u32 = 64;
 
 /// What only a model's finalist has.
 #[derive(Default)]
-pub(super) struct OfModel {
+pub(crate) struct OfModel {
     /// [`Contender::input_bytes`] as a share of the bytes.
-    pub(super) input_share: Option<f64>,
-    pub(super) classes: Option<ClassCheck>,
+    pub(crate) input_share: Option<f64>,
+    pub(crate) classes: Option<ClassCheck>,
     /// What the guard has decided, if it has tested the finalists.
-    pub(super) holds: Option<bool>,
+    pub(crate) holds: Option<bool>,
 }
 
 impl Nets<'_> {
@@ -42,7 +42,7 @@ impl Nets<'_> {
 }
 
 impl Confirming<'_, '_> {
-    pub(super) fn judge(
+    pub(crate) fn judge(
         &mut self,
         reference: &Nets,
         sides: &Sides<Finalists>,
@@ -71,7 +71,7 @@ impl Confirming<'_, '_> {
     }
 
     /// Tests the finalists in these sequences. `bytes` and `times` are those of the reference, and then of each finalist.
-    pub(super) fn decide(
+    pub(crate) fn decide(
         &self,
         reference: &Nets,
         sides: &Sides<Finalists>,

@@ -8,7 +8,7 @@ use crate::confirm::ladder::{bisect, rungs};
 use crate::confirm::result::Avif;
 use crate::confirm::search::{Searched, search};
 use crate::confirm::{CLOSING_TRAININGS, Goal, Reference};
-use crate::design::{Design, Estimate};
+use crate::methods::design::{Design, Estimate};
 use imgcalc_shared::task::{Codec, Encoding, Input};
 
 /// Number of images on which files without scores are measured, to put them in order.

@@ -9,14 +9,14 @@ use imgcalc_shared::task::{AlternatingTask, Input, Outcome, ScoreTask, Task, Tra
 use imgcalc_shared::training::Net;
 
 use crate::build::Build;
-use crate::chain::Strategy;
 use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
-use crate::design::with_table;
+use crate::methods::chain::Strategy;
+use crate::methods::design::with_table;
+use crate::methods::students::{Faster, LEGS};
 use crate::plan::prices::{self, Activity, TASK_SECONDS};
 use crate::plan::rehearsal::guess;
 use crate::plan::{Plan, Planned, Prices, Stage, Work, profile};
 use crate::search::{Budget, Halving, Search, brackets};
-use crate::students::{Faster, LEGS};
 
 /// The number of candidate nets that stand for all until they are drawn.
 const SAMPLED_NETS: usize = 8;

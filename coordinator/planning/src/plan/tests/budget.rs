@@ -3,10 +3,10 @@
 use super::virtual_time::Run;
 use crate::budget::CutScope;
 use crate::build::Build;
+use crate::methods::sensitivity::Design;
 use crate::plan::testing::{self, confirmation};
 use crate::plan::{Plan, plan};
 use crate::search::{Algorithm, NetAlgorithm};
-use crate::sensitivity::Design;
 use imgcalc_shared::task::Outcome;
 
 /// A part of what the build needs gives an answer, which later results do not change. A raise then gives the whole search.

@@ -2,7 +2,7 @@
 
 use crate::build::{Amendment, Build};
 use crate::confirm::result::Avif;
-use crate::design::Series;
+use crate::methods::design::Series;
 use crate::plan::testing::{outcome, run, run_with};
 use crate::plan::{Plan, Stage};
 use crate::spec::Spec;

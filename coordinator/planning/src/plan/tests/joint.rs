@@ -10,9 +10,9 @@ use imgcalc_shared::training::{InputShape, Net};
 
 use crate::budget::{CutScope, Cutoff, Grant, Limit, Spending};
 use crate::build::{Amendment, Build};
-use crate::confirm::joint::SearchKind;
 use crate::confirm::result::{Confirmation, Decision, Winner};
 use crate::confirm::{Confirm, Goal};
+use crate::methods::joint::findings::SearchKind;
 use crate::plan::rehearsal::{end, took};
 use crate::plan::{Ended, Plan, Readiness, Ruling, Situation, Stage, plan, testing};
 use crate::spec::testing::{parse, surroundings};

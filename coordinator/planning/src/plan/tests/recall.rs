@@ -10,8 +10,8 @@ use crate::build::Build;
 use crate::confirm::recall::{Scope, images_needed};
 use crate::confirm::result::Decision;
 use crate::explore::Findings;
+use crate::methods::students::Speedup;
 use crate::plan::testing::{outcome, run_with};
-use crate::students::Speedup;
 
 const STUDENT: &str = "faster = { int8 = false, plain = [[4, 4]] }";
 

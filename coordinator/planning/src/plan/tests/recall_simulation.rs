@@ -7,9 +7,9 @@ use imgcalc_shared::task::{Answers, BatchTimes, Bits, StepCost};
 use super::model::resolved;
 use crate::build::Build;
 use crate::confirm::recall::{ClassRule, Loss, Scope};
-use crate::students::price::Usage;
-use crate::students::proof::{Proof, sequence};
-use crate::students::sample::{Path, Sample, StepAnswers};
+use crate::methods::students::price::Usage;
+use crate::methods::students::proof::{Proof, sequence};
+use crate::methods::students::sample::{Path, Sample, StepAnswers};
 
 const POPULATION: usize = 40_000;
 const TESTED: u32 = 2000;

@@ -14,10 +14,10 @@ use imgcalc_shared::training::{Net, Normalisation, Representation};
 
 use super::model::resolved_in;
 use crate::build::Build;
+use crate::methods::students::Earlier;
 use crate::plan::testing::{ended, outcome, run_with};
 use crate::plan::{Plan, Readiness, plan};
 use crate::spec::FasterFacts;
-use crate::students::Earlier;
 
 const SPEC: &str = "[faster]\nint8 = false\nepochs = 10000\nseconds = 2\nplain = [[4, 4], [5, 8]]";
 

@@ -4,7 +4,7 @@ use imgcalc_shared::task::Task;
 
 use super::model::resolved;
 use crate::build::Build;
-use crate::chain::Strategy;
+use crate::methods::chain::Strategy;
 use crate::plan::testing::{build, outcome, run, searching};
 use crate::plan::{Prices, Scaling, SimulatedPool, Timeline};
 use crate::search::Algorithm;

@@ -3,7 +3,7 @@
 use super::super::testing::{run, sensitivity};
 use super::super::{Stage, plan};
 use super::{ends_the_same, is_doomed};
-use crate::sensitivity::Design;
+use crate::methods::sensitivity::Design;
 use imgcalc_shared::task::{Start, Task, TrainTask};
 use proptest::prelude::{any, prop, prop_assert, proptest};
 use proptest::test_runner::Config;

@@ -7,8 +7,8 @@ use imgcalc_shared::task::{
 use super::faster::made_up;
 use super::model::resolved;
 use crate::build::Build;
+use crate::methods::students::{Limit, Speedup};
 use crate::plan::testing::run_with;
-use crate::students::{Limit, Speedup};
 
 /// A simulated machine. All times are in µs.
 #[derive(Clone, Copy)]

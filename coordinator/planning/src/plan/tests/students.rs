@@ -5,10 +5,10 @@ use imgcalc_shared::random::Random;
 use imgcalc_shared::task::{Answers, BatchTimes, Bits, StepCost};
 
 use crate::confirm::Confirm;
+use crate::methods::students::price::Usage;
+use crate::methods::students::proof::{Proof, sequence};
+use crate::methods::students::sample::{Candidate, Path, Sample, StepAnswers};
 use crate::plan::testing;
-use crate::students::price::Usage;
-use crate::students::proof::{Proof, sequence};
-use crate::students::sample::{Candidate, Path, Sample, StepAnswers};
 
 const LOSE: f64 = 0.03;
 const TESTED: u32 = 600;

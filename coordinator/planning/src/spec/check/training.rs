@@ -1,7 +1,7 @@
 //! Checks the net and the training settings of a spec.
 
 use super::positive;
-use crate::chain::Strategy;
+use crate::methods::chain::Strategy;
 use crate::spec::{StartSpec, TrainingSpec};
 use imgcalc_shared::dataset::{NAME_RULE, is_name};
 use imgcalc_shared::field::{FieldError, ensure, within};

@@ -1,0 +1,7 @@
+//! The search over nets: it draws candidates, times them, and trains the most promising on one format.
+
+#[cfg(test)]
+pub(super) mod examples;
+pub(crate) mod findings;
+pub(crate) mod plan;
+pub(crate) mod settings;
