@@ -237,7 +237,7 @@ impl BuildView {
     /// Derives the plan from this view.
     pub fn plan(&self) -> Plan {
         let mut plan = plan(&self.build, &self.results);
-        if let Some(found) = &mut plan.findings.faster {
+        if let Some(found) = plan.findings.faster_mut() {
             found.looks += self.other_looks;
             found.search_seconds = found.measured.as_ref().map(|measured| {
                 let spans = self

@@ -2,7 +2,7 @@
 //! initial weights, and every augmentation, even when processes die.
 
 use image::ImageFormat;
-use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::methods::chain::Strategy;
 use imgcalc_tests::answers::{Outcome, list, number, text};
 use imgcalc_tests::dice::{Dice, SEED_VARIABLE};
 use imgcalc_tests::images;

@@ -1,5 +1,7 @@
 //! Checks the structure of the project: which crates may depend on each other, and what each must not use.
 
+mod methods;
+
 use imgcalc_tests::sandbox::files;
 use imgcalc_tests::{programs, root};
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,6 +88,9 @@ const FOLDERS: [&str; 7] = [
     "tests",
     "worker",
 ];
+
+/// The modules of the planner that have a part in several layers. [`methods`] checks who uses them.
+const ACROSS_LAYERS: [&str; 2] = ["methods", "released"];
 
 /// Words that must not occur in the code of pure crates.
 const IMPURE: [&str; 14] = [
@@ -268,14 +273,10 @@ fn modules_of_pure_crates_use_only_modules_above_them() {
     }
 }
 
-/// The top-level module in whose layer a path such as `plan::work` is.
+/// The top-level module of a path such as `plan::work`.
 fn layer_of(path: &str) -> &str {
     let mut names = path.split(|c: char| !c.is_alphanumeric() && c != '_');
-    match (names.next().unwrap_or_default(), names.nth(1)) {
-        ("students", Some("search" | "predict")) => "plan",
-        ("students", _) => "confirm",
-        (module, _) => module,
-    }
+    names.next().unwrap_or_default()
 }
 
 fn check_order_of_modules(source: &Path) {
@@ -292,7 +293,7 @@ fn check_order_of_modules(source: &Path) {
             .with_extension("");
         let path = relative.to_string_lossy().replace('/', "::");
         let module = layer_of(&path);
-        if module == "lib" {
+        if module == "lib" || ACROSS_LAYERS.contains(&module) {
             continue;
         }
         let place = *order
@@ -309,6 +310,9 @@ fn check_order_of_modules(source: &Path) {
                 shown(&file)
             );
             let used = layer_of(rest);
+            if ACROSS_LAYERS.contains(&used) {
+                continue;
+            }
             let above = order
                 .get(used)
                 .unwrap_or_else(|| panic!("{}: lib.rs does not declare {used}", shown(&file)));
@@ -354,8 +358,12 @@ fn the_domain_is_pure() {
     let pure = folders
         .iter()
         .flat_map(|folder| sources(&root().join(folder), &["rs"]));
-    // These tests take their numbers of runs from the environment, and print their tables.
-    let simulations = ["tests/recall_simulation.rs", "predict/tests.rs"];
+    // These tests take their settings from the environment, and print or store their results.
+    let simulations = [
+        "tests/recall_simulation.rs",
+        "predict/tests.rs",
+        "tests/recorded.rs",
+    ];
     for file in pure.filter(|file| !simulations.iter().any(|own| file.ends_with(own))) {
         let text = code(&file);
         for word in IMPURE {

@@ -71,7 +71,8 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
         );
     }
     // A finished confirmation is not timed again just because it is read on another machine.
-    if build.confirmation() != Some(&request) || findings.confirmation.is_none() && findings.faster.is_none()
+    if build.confirmation() != Some(&request)
+        || findings.confirmation.is_none() && findings.faster().is_none()
     {
         request.hardware = match source {
             Source::Running(_) => timing_class(&source.overview().await?, plain_class(build.class())),

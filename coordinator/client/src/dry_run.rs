@@ -14,9 +14,8 @@ use anyhow::{Context, bail};
 use estimate::Estimate;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Build;
-use imgcalc_planning::plan::{
-    Plan, Prices, Rehearsal, Scaling, Stage, TRIALS_GUESSED, Unrehearsed, rehearse_at,
-};
+use imgcalc_planning::methods::trials::TRIALS_GUESSED;
+use imgcalc_planning::plan::{Plan, Prices, Rehearsal, Scaling, Stage, Unrehearsed, rehearse_at};
 use imgcalc_planning::search::Budget;
 use imgcalc_planning::spec::{DatasetFacts, SourceFacts};
 use imgcalc_planning::time_budget::TimeBudget;
@@ -99,9 +98,9 @@ pub fn dry_run(
         .iter()
         .filter(|planned| planned.stage == Stage::Baseline);
     let baselines_cost = of_baselines.fold(0.0, |sum, planned| sum + planned.task.cost(build.size));
-    let nets = whole.findings.nets.as_ref();
-    let trials = whole.findings.hyper.as_ref().map(|found| &found.facts);
-    let embedding = whole.findings.embedding.as_ref();
+    let nets = whole.findings.nets();
+    let trials = whole.findings.hyper().map(|found| &found.facts);
+    let embedding = whole.findings.embedding();
     let mut critical = whole.critical_path(&build);
     let shared_cost = shared_cost(&whole);
     if build.design.is_some() {
@@ -267,7 +266,7 @@ pub fn dry_run(
         );
         facts.push(("cost", words));
         facts.extend(hours);
-        if let (Some(design), Some(found)) = (&build.design, &whole.findings.design) {
+        if let (Some(design), Some(found)) = (&build.design, whole.findings.design()) {
             facts.retain(|(name, _)| !["formats", "buckets", "strategy", "trainings"].contains(name));
             facts.push(("design", words::design(design, found, shared_cost)));
         }

@@ -9,7 +9,7 @@
 use anyhow::Context;
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::build::Build;
-use imgcalc_planning::students::{Earlier, Speedup};
+use imgcalc_planning::methods::students::{Earlier, Speedup};
 use imgcalc_program::printable_path;
 use imgcalc_shared::dataset::{DIVIDED_GROUP, Manifest};
 use imgcalc_shared::digest::Digest;

@@ -2,8 +2,8 @@
 
 use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
-use imgcalc_planning::confirm::model::ImageAnswers;
 use imgcalc_planning::explore::Findings;
+use imgcalc_planning::methods::model::ImageAnswers;
 use imgcalc_shared::model::Answer;
 use imgcalc_shared::task::{ModelAnswer, Sketch, Storage};
 use serde::Serialize;
@@ -67,7 +67,7 @@ impl ModelAnswers {
         Ok(Some(ModelAnswers {
             stored_as: found.featured().name,
             gallery: (0..build.gallery_images()).filter(|_| embeds).map(name).collect(),
-            images: findings.model_answers.iter().map(named).collect(),
+            images: findings.model_answers().iter().map(named).collect(),
         }))
     }
 }

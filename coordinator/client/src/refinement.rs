@@ -62,7 +62,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
     if let Some(why) = view.build.unfit(&any) {
         bail!("{why}");
     }
-    let Some(buckets) = &plan.findings.buckets else {
+    let Some(buckets) = &plan.findings.chain().buckets else {
         let (done, all) = plan.progress(Stage::Profile);
         bail!(
             "build {id} has no buckets until its profile is complete: {done} of {all} results are in; let it continue, \
@@ -79,7 +79,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
             .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))
     };
     // The same command continues an interrupted refinement instead of choosing another bucket.
-    let unfinished = earlier(None).filter(|_| !plan.chain_complete && arguments.bucket.is_none());
+    let unfinished = earlier(None).filter(|_| !plan.chain_complete() && arguments.bucket.is_none());
     let bucket = match (arguments.bucket, unfinished) {
         (Some(bucket), _) => bucket,
         (None, Some((bucket, _))) => {
@@ -157,8 +157,8 @@ fn most_useful(view: &BuildView, plan: &Plan, time: Option<TimeBudget>) -> anyho
 }
 
 pub fn trained(plan: &Plan, bucket: u16) -> usize {
-    let inside = plan.findings.buckets.as_ref();
+    let inside = plan.findings.chain().buckets.as_ref();
     let inside = inside.map_or(&[][..], |buckets| buckets.formats(usize::from(bucket)));
-    let links = plan.findings.chain.iter();
+    let links = plan.findings.chain().links.iter();
     links.filter(|link| inside.contains(&link.link.format)).count()
 }

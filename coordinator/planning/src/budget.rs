@@ -116,9 +116,9 @@ impl Build {
         for amendment in &self.amendments {
             match amendment {
                 Amendment::Grant(grant) => {
-                    // More searching could replace the winner of a joint search with one that this raise cannot train.
+                    // More searching could replace the winner of a divided budget with one that this raise cannot train.
                     let keeps_winner =
-                        self.joint.is_some() && grant.seconds < NEW_DIVISION_FACTOR * most_seconds;
+                        self.facts().divides_budget && grant.seconds < NEW_DIVISION_FACTOR * most_seconds;
                     found = found.filter(|_| keeps_winner && scope == CutScope::Searches);
                     most_seconds = most_seconds.max(grant.seconds);
                 }

@@ -7,7 +7,9 @@ mod identity;
 mod rules;
 mod width;
 
+use crate::methods::MethodSettings;
 pub use amendment::Amendment;
+pub(crate) use amendment::ONLY_MAP;
 pub use classes::{class_threads, is_served, plain_class};
 pub(crate) use classes::{is_class, profile_batch};
 pub use identity::TimedOn;
@@ -18,13 +20,12 @@ use crate::bucket::Choice;
 use crate::confirm::Confirm;
 use crate::confirm::curve::spans;
 use crate::limit::Grant;
-use crate::methods::chain::{Link, Strategy};
+use crate::methods::chain::Strategy;
 use crate::methods::design::Design;
 use crate::methods::embedding::EmbeddingSearch;
 use crate::methods::model::{GALLERY_MAX, ModelSetup};
 use crate::methods::sensitivity::Sensitivity;
-use crate::methods::students::Faster;
-use crate::search::{Budget, HyperSearch, JointSearch, NetSearch, Slots};
+use crate::search::{Budget, HyperSearch, JointSearch, NetSearch};
 use crate::time_budget::TimeBudget;
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
@@ -98,6 +99,9 @@ pub struct Build {
     /// Divides the budget among those searches, and confirms their winner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joint: Option<JointSearch>,
+    /// The settings of a method that has no field above.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<MethodSettings>,
     /// Number of images in a batch when profiling.
     pub batch: u32,
     /// Hardware class on which times are measured, until the build [moves](Build::class).
@@ -152,6 +156,7 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             self.net.release(),
+            self.facts().release,
             Release::V0_5.when(self.joint.is_some()),
             Release::V0_5.when(
                 self.search_nets
@@ -181,14 +186,9 @@ impl Build {
         Release::of_all(baselines.chain(own).chain(confirm).chain(model))
     }
 
-    /// Its search for a faster model, if it is one.
-    pub fn faster(&self) -> Option<&Faster> {
-        self.model.as_ref()?.faster.as_ref()
-    }
-
     /// The training images of each training in a confirmation.
     pub fn confirm_images(&self) -> u32 {
-        let most = self.design.as_ref().and_then(|design| design.tuning_images);
+        let most = self.facts().tuning_images;
         most.unwrap_or(u32::MAX).min(self.images.train)
     }
 
@@ -199,30 +199,16 @@ impl Build {
 
     /// The epochs of each training in a confirmation. After a design, they start from the shared net.
     pub fn confirm_epochs(&self) -> u32 {
-        self.hyper(self.design.is_some(), None).epochs
+        self.hyper(self.facts().fine_tunes, None).epochs
     }
 
-    /// Whether a format fits the images and is in the space or between its factors, or has a table and is otherwise like those of
-    /// the design. After a joint search that [can be confirmed anew](Build::confirms_anew), any keep and factor will do.
+    /// Whether a format fits the images and is in the space or between its factors, or is one that its method can find.
     pub fn can_have(&self, format: Format) -> bool {
-        let is_like =
-            |design: &Design| design.family() == format.family() && design.keeps.contains(&format.keep());
         let fits = self.channels == 3 || !format.quant().is_by_channel();
-        if let Some(setup) = &self.model {
-            return fits && (format.family() == setup.family() || Some(format.family()) == setup.halved());
+        match self.method().candidates().can_have(self, format) {
+            Some(has) => fits && has,
+            None => !format.has_table() && spans(&self.space.split(self.size).0, format),
         }
-        if format.has_table() {
-            return fits && self.design.as_ref().is_some_and(is_like);
-        }
-        let (feasible, _) = self.space.split(self.size);
-        let has_family = || feasible.iter().any(|other| other.family() == format.family());
-        spans(&feasible, format) || self.confirms_anew() && fits && has_family() && self.net_takes(format)
-    }
-
-    /// Whether it is a joint search whose winner can also get an ordinary confirmation, with other seeds, formats or goals. With a time
-    /// or a budget, the lengths of its trainings depend on timings, so further trainings would not be equal.
-    pub fn confirms_anew(&self) -> bool {
-        self.joint.is_some_and(|joint| joint.time.is_none()) && self.budget.is_none()
     }
 
     /// Whether a net can be deployed on a format. A net that answers first needs only a prefix of one of the build's.
@@ -245,7 +231,7 @@ impl Build {
     }
 
     /// Whether the net and its augmentation take the pictures of a format.
-    fn net_takes(&self, format: Format) -> bool {
+    pub(crate) fn net_takes(&self, format: Format) -> bool {
         self.space.takes(format.plane(self.size))
             && (matches!(self.net, Net::Torchscript { .. })
                 || check_shape(&self.net, self.shape(format)).is_ok())
@@ -279,17 +265,6 @@ impl Build {
         }
     }
 
-    /// The number of concurrent trials in the hyper-parameter search, and how it has changed over time.
-    pub fn search_slots(&self) -> Option<Slots> {
-        let mut slots = Slots::new(self.search_hyper.as_ref()?.parallel.into());
-        for amendment in &self.amendments {
-            if let Amendment::Slots { slots: now, after } = amendment {
-                slots.raise(*after, (*now).into());
-            }
-        }
-        Some(slots)
-    }
-
     /// The current budget of the search that [`Amendment::Budget`] raises.
     pub fn search_budget(&self) -> Option<Budget> {
         match self.hyper_search() {
@@ -298,25 +273,7 @@ impl Build {
         }
     }
 
-    /// The search over nets with its current budget.
-    pub fn net_search(&self) -> Option<NetSearch> {
-        let mut search = self.search_nets.clone()?;
-        if self.search_hyper.is_none() {
-            search.budget = self.raised(search.budget);
-        }
-        Some(search)
-    }
-
-    /// The search over hyper-parameters with its current budget and number of parallel trials.
-    pub fn hyper_search(&self) -> Option<HyperSearch> {
-        let mut search = self.search_hyper.clone()?;
-        search.search.budget = self.raised(search.search.budget);
-        let slots = self.search_slots().map_or(0, |slots| slots.now());
-        search.parallel = u16::try_from(slots).unwrap_or(u16::MAX);
-        Some(search)
-    }
-
-    fn raised(&self, budget: Budget) -> Budget {
+    pub(crate) fn raised(&self, budget: Budget) -> Budget {
         let raise = |budget: Budget, amendment: &Amendment| match amendment {
             Amendment::Budget(more) => budget.raised(*more),
             _ => budget,
@@ -417,12 +374,6 @@ impl Build {
             batch_size: batch.unwrap_or(hyper.batch_size),
             ..hyper.clone()
         }
-    }
-
-    /// Cost of training a link: epochs × [`Build::epoch_cost`].
-    pub fn link_cost(&self, link: &Link) -> f64 {
-        let epochs = self.hyper(link.parent.is_some(), None).epochs;
-        f64::from(epochs) * self.epoch_cost(self.shape(link.format))
     }
 }
 

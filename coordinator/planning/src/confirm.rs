@@ -17,8 +17,6 @@
 //! - [`guard`]: the tests that keep a mean from hiding one of them.
 //! - [`gain`]: where a speed-up comes from.
 //! - [`result`]: the decisions, and what to use.
-//! - [`joint`]: what differs after a joint search, which has chosen the finalists itself.
-//! - [`model`]: what differs for a model, which is never trained.
 //! - [`levers`]: the same check for quantisation and incremental inference.
 
 pub mod binomial;
@@ -39,16 +37,12 @@ pub mod search;
 #[cfg(test)]
 mod simulation;
 
-// Its path up to version 0.4.0.
+// Their paths up to versions 0.5.0 and 0.4.0.
 #[doc(hidden)]
-pub use crate::methods::students as faster;
+pub use crate::methods::{joint::findings as joint, model, students as faster};
 
 pub use groups::GROUPS_MIN;
 
-#[doc(hidden)]
-pub use crate::methods::joint::findings as joint;
-#[doc(hidden)]
-pub use crate::methods::model;
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::{Format, Size};

@@ -22,12 +22,15 @@ use imgcalc_shared::task::{EpochPoint, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 
+pub use crate::findings::{Deployed, Findings};
+pub use crate::methods::chain::findings::TrainedLink;
 pub use crate::methods::chain::strategies::{CriticalPath, StrategyFacts, StrategyTraining, critical_path};
+pub use crate::methods::joint::findings::Division;
 pub use crate::methods::nets::findings::{NetCandidate, NetSearchFacts, NetStatus};
 pub use crate::methods::trials::findings::{
     BestTrial, Scored, SearchFacts, SearchFound, TrialContext, TrialFacts, TrialStatus,
 };
-pub use assemble::{Deployed, Division, Findings, TrainedLink, best_batch};
+pub use assemble::best_batch;
 pub use bytes::{BytesRead, TrainingBytes};
 pub use recommendation::Recommendation;
 pub use refinement::Promising;

@@ -3,8 +3,8 @@
 //!
 //! Nothing here uses a clock, unseeded randomness, I/O or stored state: the same spec and the same results
 //! give the same tasks on every coordinator. The modules are declared in data-flow order, and each
-//! uses only those above it. The exception is [`students`]: it shares a layer with [`confirm`], and its two planners
-//! share one with [`plan`].
+//! uses only those above it. The exceptions are [`methods`] and `released`, which cut across the others: a build holds a method's
+//! settings, an answer shows its findings, and its planner uses [`plan`].
 
 pub mod time_budget;
 
@@ -23,6 +23,8 @@ pub mod build;
 pub mod budget;
 pub mod spec;
 
+pub mod findings;
+
 pub mod explore;
 
 pub mod plan;
@@ -37,16 +39,6 @@ pub mod job;
 
 pub mod any_build;
 
-// Its path up to version 0.4.0.
+// Their paths up to versions 0.5.0 and 0.4.0.
 #[doc(hidden)]
-pub use crate::methods::chain;
-#[doc(hidden)]
-pub use crate::methods::design;
-#[doc(hidden)]
-pub use crate::methods::embedding;
-#[doc(hidden)]
-pub use crate::methods::sensitivity;
-#[doc(hidden)]
-pub use crate::methods::students;
-#[doc(hidden)]
-pub use methods::students::predict;
+pub use methods::{chain, design, embedding, sensitivity, students, students::predict};

@@ -2,6 +2,10 @@
 
 pub(crate) mod confirmation;
 pub(crate) mod earlier_students;
+pub(crate) mod final_training;
 pub(crate) mod proof;
 pub(crate) mod students;
+mod table;
 pub(crate) mod verdicts;
+
+pub(crate) use table::of as method_of;

@@ -4,6 +4,7 @@ mod aliases;
 mod check;
 mod confirm;
 pub mod folder;
+mod method;
 pub mod preset;
 mod protect;
 pub(crate) mod resolve;
@@ -16,6 +17,7 @@ mod training;
 
 use crate::bucket::Choice;
 use crate::limit::Limit;
+use crate::methods::MethodSettings;
 use crate::methods::model::Store;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
@@ -26,10 +28,11 @@ use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 
 pub use crate::methods::design::spec::DesignSpec;
-pub use crate::methods::embedding::spec::{EmbeddingSpec, Method};
+pub use crate::methods::embedding::spec::EmbeddingSpec;
 pub use crate::methods::sensitivity::spec::SensitivitySpec;
 pub use crate::methods::students::spec::{FasterFacts, FasterSpec};
 pub use confirm::{ConfirmSpec, Share};
+pub use method::Method;
 pub use protect::ClassList;
 pub use resolve::{DatasetFacts, SourceFacts, Surroundings, match_labels};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
@@ -70,6 +73,9 @@ pub struct Spec {
     /// How the formats to train are found: `chain`, `design`, `embedding`, `embedding_and_chain` or `sensitivity`.
     #[serde(default)]
     pub method: Method,
+    /// The settings, if `method` is the table of a method that has some.
+    #[serde(skip)]
+    pub(crate) method_settings: Option<MethodSettings>,
     #[serde(default)]
     pub space: SpaceSpec,
     #[serde(default = "default_net")]

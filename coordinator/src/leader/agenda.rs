@@ -10,7 +10,7 @@
 #[cfg(test)]
 mod tests;
 
-use imgcalc_planning::plan::{Pace, Plan, Planned, Readiness, Results, Stage, Trials};
+use imgcalc_planning::plan::{Pace, Plan, Planned, Readiness, Results, Resumable, Stage};
 use imgcalc_shared::task::TaskId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ pub(super) struct Agenda {
     /// Number of ended tasks, and the expected total.
     counts: (usize, usize),
     /// The search over hyper-parameters, if it is running.
-    trials: Option<Trials>,
+    trials: Option<Box<dyn Resumable>>,
     trials_unknown: usize,
     pace: Pace,
     /// Number of tasks that would soon be ready, and when this was derived, in ms since 1970.
@@ -51,8 +51,8 @@ impl Agenda {
     pub(super) fn of(plan: Plan, results: &dyn Results, free: impl Fn(&TaskId) -> bool) -> Agenda {
         let counts = plan.counts();
         Agenda {
-            trials: plan.trials,
-            trials_unknown: plan.trials_unknown,
+            trials_unknown: plan.unplanned(Stage::Trials),
+            trials: plan.resumable,
             ..Agenda::of_tasks(plan.tasks, counts, results, free)
         }
     }
@@ -130,7 +130,7 @@ impl Agenda {
         self.counts
     }
 
-    /// Number of trials that a search may still start: see [`Plan::trials_unknown`].
+    /// Number of trials that a search may still start: see [`Plan::unplanned`].
     pub(super) fn trials_unknown(&self) -> usize {
         self.trials_unknown
     }
@@ -199,19 +199,10 @@ impl Agenda {
         let left = self.left.entry(self.tasks[at].stage).or_default();
         *left -= 1;
         let was_last = *left == 0;
-        match self.tasks[at].stage {
-            Stage::Trials => !self.resume(results, free),
-            Stage::Profile
-            | Stage::Embedding
-            | Stage::Design
-            | Stage::Columns
-            | Stage::Chain
-            | Stage::Nets
-            | Stage::Compared
-            | Stage::Baseline
-            | Stage::Confirm
-            | Stage::Final
-            | Stage::Job => was_last || self.tasks[at].decides,
+        if self.tasks[at].stage.is_resumed() {
+            !self.resume(results, free)
+        } else {
+            was_last || self.tasks[at].decides
         }
     }
 
@@ -241,8 +232,8 @@ impl Agenda {
             self.tasks.push(planned);
             self.count(at, results, &free);
         }
-        self.counts.1 -= self.trials_unknown - trials.unknown();
-        self.trials_unknown = trials.unknown();
+        self.counts.1 -= self.trials_unknown - trials.unplanned();
+        self.trials_unknown = trials.unplanned();
         let goes_on = !trials.is_over();
         self.trials = Some(trials);
         goes_on

@@ -160,7 +160,7 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Table(_)
         | Task::ProfileAlternating(_) => quarantined.stage == Stage::Profile,
     };
-    measures_formats && !plan.findings.chain.is_empty()
+    measures_formats && !plan.findings.chain().links.is_empty()
 }
 
 #[cfg(test)]

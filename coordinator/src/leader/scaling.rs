@@ -89,7 +89,7 @@ impl Core {
             }
             let trials = self.further_trials(id);
             if trials > 0 {
-                let expected = std::iter::repeat_n(agenda.pace().expected_trial(), trials);
+                let expected = std::iter::repeat_n(agenda.pace().expected_in(Stage::Trials), trials);
                 tasks
                     .entry((None, base, suits_any_base))
                     .or_default()

@@ -3,7 +3,7 @@
 use crate::leader::Lease;
 use crate::ledger::{BuildPhase, State, TaskRecord};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
-use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::methods::chain::Strategy;
 use imgcalc_planning::plan::{Plan, Stage, plan, testing};
 use imgcalc_planning::search::{Algorithm, NetAlgorithm, NetScore};
 use imgcalc_shared::digest::Digest;

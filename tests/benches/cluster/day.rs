@@ -180,7 +180,10 @@ impl Day {
             look.ready += build.ready().count();
             if foresees {
                 tasks.extend(build.ready().map(|planned| build.pace.expected(planned)));
-                tasks.extend(std::iter::repeat_n(build.pace.expected_trial(), build.further()));
+                tasks.extend(std::iter::repeat_n(
+                    build.pace.expected_in(Stage::Trials),
+                    build.further(),
+                ));
                 let running = build.running(now);
                 free_in.extend(running.map(|(planned, so_far)| build.pace.left(planned, so_far)));
             }
@@ -271,7 +274,7 @@ impl Submitted {
         let slots = self.build.search_slots().map_or(0, |slots| slots.now());
         let (done, all) = self.plan.progress(Stage::Trials);
         match slots > 0 && all - done >= slots {
-            true => self.plan.trials_unknown,
+            true => self.plan.unplanned(Stage::Trials),
             false => 0,
         }
     }

@@ -1,7 +1,7 @@
 //! Builds over a small space of formats, and their results.
 
-use imgcalc_planning::chain::control::Control;
-use imgcalc_planning::embedding::EmbeddingFacts;
+use imgcalc_planning::methods::chain::control::Control;
+use imgcalc_planning::methods::embedding::EmbeddingFacts;
 use imgcalc_shared::format::Format;
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;

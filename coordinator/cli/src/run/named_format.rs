@@ -50,7 +50,8 @@ pub(crate) fn confirmed(build: &str, view: &BuildView) -> anyhow::Result<Format>
         let best = view
             .plan()
             .findings
-            .faster
+            .faster()
+            .cloned()
             .and_then(|found| found.best)
             .filter(|best| best.converted.is_some());
         return Ok(best

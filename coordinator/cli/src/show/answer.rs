@@ -122,7 +122,7 @@ impl AnswerArgs {
             bail!("the search over {search} has no result; `missing` above says why");
         }
         ensure!(
-            may_lack_results || plan.chain_expected == 0 || !answer.chain.is_empty(),
+            may_lack_results || plan.chain_expected() == 0 || !answer.chain.is_empty(),
             "every training of the chain failed; `missing` above says why"
         );
         ensure!(

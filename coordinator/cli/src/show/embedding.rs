@@ -2,14 +2,14 @@
 
 use crate::show::output;
 use imgcalc_client::units::{self, percent};
-use imgcalc_planning::embedding::{EmbeddingFacts, Step};
 use imgcalc_planning::explore::Answer;
+use imgcalc_planning::methods::embedding::{EmbeddingFacts, Step};
 use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_shared::format::Format;
 
 /// A table of the recommended formats, with the accuracy of those that were trained.
 pub(crate) fn text(plan: &Plan, answer: &Answer) -> String {
-    let Some(facts) = &plan.findings.embedding else {
+    let Some(facts) = plan.findings.embedding() else {
         return match plan.progress(Stage::Embedding) {
             (_, 0) => String::new(),
             _ => "embedding  waiting to be trained".into(),

@@ -6,7 +6,7 @@ use imgcalc_client::target::Target;
 use imgcalc_client::{earlier_students, label_table};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::Answer;
-use imgcalc_planning::students::{Proved, Speedup};
+use imgcalc_planning::methods::students::{Proved, Speedup};
 use imgcalc_program::{note, printable_path};
 use serde_json::json;
 use tokio::task::block_in_place;

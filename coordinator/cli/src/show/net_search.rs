@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 /// A summary of the search and a table of its candidates, best first.
 pub(crate) fn text(build: &Build, plan: &Plan) -> String {
-    let Some(facts) = &plan.findings.nets else {
+    let Some(facts) = plan.findings.nets() else {
         return match (&build.search_nets, plan.complete) {
             _ if build.joint.is_some() => String::new(),
             (Some(search), false) => {
@@ -175,16 +175,16 @@ pub(crate) fn story(build: &Build, facts: &NetSearchFacts, at: usize) -> anyhow:
 pub(crate) fn of_task(plan: &Plan, task: TaskId) -> Option<(usize, &NetCandidate)> {
     let mut candidates = plan
         .findings
-        .nets
-        .iter()
+        .nets()
+        .into_iter()
         .flat_map(|nets| nets.candidates.iter().enumerate());
     candidates.find(|(_, candidate)| candidate.task == Some(task))
 }
 
 /// Progress of the search in a few words, for example `nets 3/8`; `None` if there is no search.
 pub(crate) fn stage_words(plan: &Plan) -> Option<String> {
-    let Some(facts) = &plan.findings.nets else {
-        return (plan.nets_unknown > 0).then(|| "nets to measure".into());
+    let Some(facts) = plan.findings.nets() else {
+        return (plan.unplanned(Stage::Nets) > 0).then(|| "nets to measure".into());
     };
     let (measured, candidates) = measurements(plan);
     if measured < candidates {
@@ -218,9 +218,8 @@ fn measurements(plan: &Plan) -> (usize, usize) {
     // A joint search has timed them with its profile.
     if let Some(facts) = plan
         .findings
-        .nets
-        .as_ref()
-        .filter(|_| plan.findings.division.is_some())
+        .nets()
+        .filter(|_| plan.findings.division().is_some())
     {
         return (facts.measured, facts.measured);
     }

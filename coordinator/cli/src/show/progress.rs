@@ -45,7 +45,7 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
     if let (done, known @ 1..) = plan.progress(Stage::Confirm)
         && known == tasks
     {
-        return match &plan.findings.best_so_far {
+        return match plan.findings.best_so_far() {
             Some(best) if best.speedup > 1.0 => format!(
                 "confirmation {done}/{known}; best so far about {:.1}× as fast, with {}",
                 best.speedup,
@@ -54,7 +54,7 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
             Some(_) | None => format!("confirmation {done}/{known}"),
         };
     }
-    let compared = match plan.findings.compared.len() {
+    let compared = match plan.findings.chain().compared.len() {
         0 => String::new(),
         // Counts only the trainings known so far. A training that two strategies share is done once.
         _ => {
@@ -62,7 +62,7 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
             format!("compared {trained}/{known}, ")
         }
     };
-    let trials = match (&plan.findings.hyper, plan.trials_unknown) {
+    let trials = match (plan.findings.hyper(), plan.unplanned(Stage::Trials)) {
         (None, 0) => String::new(),
         (None, trials) => format!("trials 0/{trials}, "),
         (Some(found), more) => {
@@ -76,7 +76,7 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
         ((done, known), more) => format!(", confirmation {done}/{}", known + more),
     };
     // A joint search has no baselines, and may have no chain.
-    if plan.findings.division.is_some() {
+    if plan.findings.division().is_some() {
         let chain = match plan.progress(Stage::Chain) {
             (_, 0) => String::new(),
             (done, known) => format!("chain {done}/{known}, "),
@@ -84,7 +84,7 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
         return format!("{chain}{nets}{trials}{}", confirmation.trim_start_matches(", "));
     }
     let first = match plan.progress(Stage::Design) {
-        (_, 0) => format!("chain {trained}/{}", plan.chain_expected),
+        (_, 0) => format!("chain {trained}/{}", plan.chain_expected()),
         (done, known) => format!("design {done}/{known}"),
     };
     format!("{first}, {compared}{nets}{trials}baseline {baseline}/{baselines}{confirmation}")

@@ -9,7 +9,7 @@ use imgcalc_planning::search::{Budget, Hours};
 
 /// The search and its trials: first those that are running, then those with the most epochs.
 pub(crate) fn text(plan: &Plan) -> String {
-    let Some(found) = &plan.findings.hyper else {
+    let Some(found) = plan.findings.hyper() else {
         return String::new();
     };
     let facts = &found.facts;

@@ -178,7 +178,7 @@ impl Watch {
                     | Stage::Compared
                     | Stage::Baseline
                     | Stage::Job
-                    | Stage::Final => format!("{chain}/{} of the chain", plan.chain_expected),
+                    | Stage::Final => format!("{chain}/{} of the chain", plan.chain_expected()),
                 };
                 let what = match net_search::of_task(plan, planned.id) {
                     Some((at, candidate)) => format!("train net {at}, {}", candidate.words()),
@@ -202,7 +202,7 @@ impl Watch {
                 note!("{name}: {} of {} done", now.0, now.1);
             }
         }
-        if let Some(facts) = &plan.findings.nets {
+        if let Some(facts) = plan.findings.nets() {
             let now = (facts.measured, facts.candidates.len());
             if self.stages.insert(Stage::Nets, now) != Some(now) && now.0 == now.1 {
                 note!("nets: {} candidates measured, {} fast enough", now.0, facts.fit);
@@ -250,7 +250,7 @@ fn left_words(view: &BuildView, plan: &Plan) -> String {
 /// Progress of the trials in words. A trial is trained in legs, with one task per leg.
 fn trial_count(plan: &Plan) -> String {
     let (ended, known) = plan.progress(Stage::Trials);
-    match plan.trials_unknown {
+    match plan.unplanned(Stage::Trials) {
         0 => format!("leg {ended}/{known} of the trials"),
         more => format!("leg {ended} of the trials, {more} trials to start"),
     }

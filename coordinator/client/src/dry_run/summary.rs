@@ -1,7 +1,7 @@
 //! A dry run as JSON. The field names are part of the public interface.
 
 use crate::confirm::Forecast;
-use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::methods::chain::Strategy;
 use imgcalc_planning::plan::Scaling;
 use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_shared::task::Start;

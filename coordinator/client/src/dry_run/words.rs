@@ -1,14 +1,14 @@
 //! Descriptions of trainings and searches in the output of a dry run.
 
 use imgcalc_planning::build::Build;
-use imgcalc_planning::chain::Strategy;
-use imgcalc_planning::confirm::model::ModelSetup;
-use imgcalc_planning::design::{Design, DesignFacts};
-use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_planning::explore::{NetSearchFacts, SearchFacts};
+use imgcalc_planning::methods::chain::Strategy;
+use imgcalc_planning::methods::design::{Design, DesignFacts};
+use imgcalc_planning::methods::embedding::EmbeddingFacts;
+use imgcalc_planning::methods::model::ModelSetup;
+use imgcalc_planning::methods::sensitivity::{Sensitivity, levels_in_words};
 use imgcalc_planning::plan::Scaling;
 use imgcalc_planning::search::{NetAlgorithm, NetSearch};
-use imgcalc_planning::sensitivity::{Sensitivity, levels_in_words};
 use imgcalc_planning::spec::{Method, Spec};
 use imgcalc_planning::spec::{StartSpec, TrainingSpec};
 use imgcalc_shared::task::Start;

@@ -212,7 +212,7 @@ fn baselines(answer: &Answer, least: f64, jpeg: &Baseline) -> String {
 mod tests {
     use super::*;
     use imgcalc_planning::build::Build;
-    use imgcalc_planning::chain::Strategy;
+    use imgcalc_planning::methods::chain::Strategy;
     use imgcalc_planning::plan::testing;
     use imgcalc_shared::task::{Outcome, Start, Task};
 

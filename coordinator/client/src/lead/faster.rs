@@ -3,7 +3,7 @@
 use imgcalc_planning::confirm::GROUPS_MIN;
 use imgcalc_planning::confirm::cascade::WORTHWHILE;
 use imgcalc_planning::confirm::recall::images_needed;
-use imgcalc_planning::students::{Limit, Measurements, PathFacts, Proved, Speedup, Timed};
+use imgcalc_planning::methods::students::{Limit, Measurements, PathFacts, Proved, Speedup, Timed};
 use imgcalc_program::printable;
 use imgcalc_shared::model::AUDIT_SHARE;
 

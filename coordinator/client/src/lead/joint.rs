@@ -3,8 +3,8 @@
 use super::headline::{basis, described};
 use super::{Summary, confirmed, recipe};
 use crate::units::{self, grouped, percent};
-use imgcalc_planning::confirm::joint::{JointFindings, SearchKind};
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_planning::methods::joint::findings::{JointFindings, SearchKind};
 
 pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
     let mut lead = confirmed::lead(found);

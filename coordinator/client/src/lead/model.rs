@@ -4,8 +4,8 @@ use super::confirmed::{self, about_avif, decision_word, worst_class};
 use super::headline::{best_guess, described, headline};
 use super::{SIZE, Summary, classes, compared, gain, points, python};
 use crate::units::{self, grouped, percent};
-use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
+use imgcalc_planning::methods::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_shared::model::{Answer, DetectorLoss};
 use imgcalc_shared::task::Input;
 

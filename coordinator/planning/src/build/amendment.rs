@@ -1,7 +1,7 @@
 //! Requests that are made after a build was submitted.
 
 use super::{Build, is_class};
-use crate::confirm::{Confirm, Goal};
+use crate::confirm::Confirm;
 use crate::limit::{CutScope, Cutoff, Grant, other_unit};
 use crate::search::{Budget, PARALLEL_MAX};
 use imgcalc_shared::dataset::{Splits, Subset};
@@ -16,6 +16,9 @@ use std::num::{NonZeroU8, NonZeroU64};
 
 /// Maximum number of nets in one [`Amendment::Repeat`].
 const REPEATS_MAX: usize = 64;
+
+/// Why a detector has no other measure.
+pub(crate) const ONLY_MAP: &str = "a detector is always measured by its mAP";
 
 /// A request that goes beyond the spec of a build.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -94,32 +97,17 @@ pub enum Amendment {
 impl Build {
     /// Returns why this build cannot accept an amendment, or `None` if it can.
     pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
-        let is_of_pass = matches!(amendment, Amendment::Convert { .. } | Amendment::Withdraw { .. });
+        if let Some(why) = self.method().requests().unfit(self, amendment) {
+            return Some(why);
+        }
         match amendment {
-            _ if self.table.is_some() && !is_of_pass => self.without_answer(),
             Amendment::Grant(grant) => other_unit(&self.id(), self.limit()?, grant.limit),
             Amendment::Cutoff(_) => self
                 .limit()
                 .is_none()
                 .then(|| format!("build {} has no budget", self.id())),
-            Amendment::Refine { .. } | Amendment::Budget(_) if self.joint.is_some() => Some(format!(
-                "build {0} divides its budget among its searches itself; raise that with `imgcalc extend {0} --budget …`",
-                self.id()
-            )),
             Amendment::Refine { .. } | Amendment::Budget(_) if self.cutoff().is_some() => Some(format!(
                 "the budget of build {0} pays for no more searching; raise it with `imgcalc extend {0} --budget …`",
-                self.id()
-            )),
-            Amendment::Refine { .. } | Amendment::Deploy { .. } | Amendment::Columns { .. }
-                if self.model.is_some() =>
-            {
-                Some(format!(
-                    "build {0} tests a model, and trains nothing; `imgcalc confirm {0}` tests other formats or another loss",
-                    self.id()
-                ))
-            }
-            Amendment::Refine { .. } if self.design.is_some() => Some(format!(
-                "build {0} is a design, which scores all its formats; `imgcalc confirm {0} --formats …` trains some of them",
                 self.id()
             )),
             Amendment::Refine { bucket, .. } if *bucket >= self.buckets => Some(format!(
@@ -288,36 +276,9 @@ impl Build {
     /// Returns an error if this build cannot be confirmed in this way.
     pub fn check_confirmation(&self, request: &Confirm) -> Result<(), FieldError> {
         request.check()?;
-        ensure(
-            self.model.is_none() || request.seeds == 1,
-            "seeds",
-            request.seeds,
-            "a model is not trained, so it has no seeds",
-        )?;
-        ensure(
-            request.measure.is_plain() || self.model.as_ref().is_none_or(|setup| !setup.outputs.is_empty()),
-            "measure",
-            "balanced_accuracy",
-            "needs labels whose names are the model's",
-        )?;
-        if self.joint.is_some() && !self.confirms_anew() {
-            let allowed = "a joint search with a time or a budget is for time, chooses its own format, and trains its winner once";
-            ensure(request.goal == Goal::Time, "for", request.goal.name(), allowed)?;
-            ensure(request.formats.is_empty(), "formats", "[…]", allowed)?;
-            ensure(request.seeds == 1, "seeds", request.seeds, allowed)?;
-        }
-        if self.faster().is_some() {
-            let allowed = "a build with [faster] searches for time, and chooses its own format";
-            ensure(request.goal == Goal::Time, "for", request.goal.name(), allowed)?;
-            ensure(request.formats.is_empty(), "formats", "[…]", allowed)?;
-        }
-        let needs_boxes = self.model.as_ref().is_some_and(|setup| setup.model.needs_boxes());
-        let is_measurable = request.measure.is_plain() || self.net.detector().is_none() && !needs_boxes;
-        let allowed = "a detector is always measured by its mAP";
-        ensure(is_measurable, "measure", "balanced_accuracy", allowed)?;
-        let is_fair = self.design.as_ref().is_none_or(|design| design.rivals);
-        let allowed = "a shared net that has not seen JPEG and WebP would favour the formats; build with design.rivals = true";
-        ensure(is_fair, "rivals", "false", allowed)?;
+        self.method().requests().check_confirmation(self, request)?;
+        let is_measurable = request.measure.is_plain() || self.net.detector().is_none();
+        ensure(is_measurable, "measure", "balanced_accuracy", ONLY_MAP)?;
         let allowed = "is not a format of the build's space that fits its images";
         let mut named = request.formats.iter();
         named.try_for_each(|format| ensure(self.can_have(*format), "formats", format, allowed))

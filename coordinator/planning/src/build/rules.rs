@@ -1,4 +1,4 @@
-//! The version of a build's planner. Planners that only stored builds use are in modules named `released`.
+//! The version of a build's planner. Planners that only stored builds use are in `crate::released`.
 
 use super::Build;
 use crate::performance::PerformanceModel;

@@ -49,11 +49,7 @@ impl Build {
 
     /// The steps of a bisection that run at once, for every outcome. Formats and files each get half of the pool.
     pub fn lookahead(&self) -> u32 {
-        // A model's candidate is already divided into tasks.
-        let tasks = self
-            .model
-            .as_ref()
-            .map_or(1, |setup| self.images.train.div_ceil(setup.images_per_task(2)));
+        let tasks = self.method().costs().tasks_per_candidate(self);
         let candidates = self.workers() / 2 / tasks.max(1) as usize;
         (candidates + 1).ilog2().clamp(1, LOOKAHEAD_MAX)
     }

@@ -3,8 +3,8 @@
 //! Each training counts its images once, not once per epoch: with or without columns, a worker that caches
 //! what it has read requests it only once.
 
-use super::Findings;
 use crate::build::Build;
+use crate::findings::Findings;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
 use imgcalc_shared::task::{Files, Trained};

@@ -2,7 +2,7 @@
 
 pub(super) mod recorded;
 
-use crate::build::Build;
+use crate::build::{Build, RULES};
 use crate::plan::tests::faster::made_up;
 use crate::plan::tests::virtual_time::Run;
 use crate::plan::{Forecast, Plan};
@@ -51,22 +51,25 @@ pub(crate) fn as_of(release: Release, mut build: Build) -> Build {
 
 /// Declares the tests of a method.
 macro_rules! suite {
-    ($name:ident, $examples:expr) => {
-        #[test]
-        fn plans_and_answers_are_as_recorded() {
-            $crate::methods::tests::recorded::check(stringify!($name), &$examples);
-        }
+    ($name:ident) => {
+        mod $name {
+            use $crate::methods::tests::{check_budgets, check_whole_run, recorded};
+            use $crate::methods::$name::examples::examples;
 
-        #[test]
-        fn results_remove_no_task_and_the_forecast_is_near_the_cost() {
-            $examples
-                .iter()
-                .for_each($crate::methods::tests::check_whole_run);
-        }
+            #[test]
+            fn plans_and_answers_are_as_recorded() {
+                recorded::check(stringify!($name), &examples());
+            }
 
-        #[test]
-        fn any_budget_gives_an_answer_or_a_refusal() {
-            $crate::methods::tests::check_budgets(&$examples[0]);
+            #[test]
+            fn results_remove_no_task_and_the_forecast_is_near_the_cost() {
+                examples().iter().for_each(check_whole_run);
+            }
+
+            #[test]
+            fn any_budget_gives_an_answer_or_a_refusal() {
+                check_budgets(&examples()[0]);
+            }
         }
     };
 }
@@ -90,6 +93,8 @@ pub(super) fn check_whole_run(example: &Example) {
     run.assert_answer(&last);
     totals.retain(|(spent, _)| *spent > run.seconds / 3.0);
     assert_eq!(totals.last(), Some(&(run.seconds, run.seconds)), "{name}");
+    // The forecasts of earlier releases are only recorded.
+    totals.retain(|_| run.build.search_rules() == RULES);
     // Made-up candidates are so alike that searches end sooner than real ones, so a forecast may be further above the cost than below.
     for (spent, total) in totals {
         assert!(

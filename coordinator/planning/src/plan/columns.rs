@@ -9,7 +9,7 @@ use imgcalc_shared::task::{ColumnsTask, Task};
 const GROUPS_MIN: u32 = 2;
 const TASKS_MAX: u32 = 256;
 
-pub(super) fn plan(draft: &mut Draft) {
+pub(crate) fn plan(draft: &mut Draft) {
     let build = draft.build;
     for (position, amendment) in build.amendments.iter().enumerate() {
         if let Some(mut task) = amendment.first_task()

@@ -1,27 +1,24 @@
 //! The tasks of a confirmation. Only the latest request of a build is planned; earlier results are reused.
 //!
 //! The reference and the search among ordinary files start after the profile, and after any choice of a recipe. The search among
-//! formats also waits for the rounds of the chain that came before the request. Finalists are timed last, because that needs
-//! a machine to itself.
+//! formats also waits for the method's estimates. Finalists are timed last, because that needs a machine to itself.
 
 mod cut;
 pub(crate) mod fields;
 pub(crate) mod judge;
 mod ladders;
-mod sides;
+pub(crate) mod sides;
 mod times;
 
 use super::draft::Draft;
+use super::method::Purpose;
+use super::pending::{Pending, all, both, wait_until};
 use super::{Stage, Work, recipe, training};
 use crate::confirm::field::nearly_lossless;
 use crate::confirm::paired::Score;
 use crate::confirm::result::{Avif, beats_guessing};
 use crate::confirm::search::{Searched, Tried};
 use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
-use crate::methods::design::scoring as design;
-use crate::methods::joint::FinalTest;
-use crate::methods::model::plan as model;
-pub(super) use cut::tests_model;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
@@ -44,14 +41,6 @@ pub struct ConfirmProgress {
     pub ahead: Work,
 }
 
-/// Why a step has no result.
-pub(crate) enum Pending {
-    /// Its tasks have not ended.
-    Waits,
-    /// This was abandoned.
-    Missing(String),
-}
-
 /// The nets of a finalist or of the reference, one per seed.
 pub(crate) struct Nets<'a> {
     pub(crate) storage: Storage,
@@ -68,19 +57,15 @@ pub(crate) struct Finalists<'a> {
 
 pub(crate) struct Confirming<'d, 'a> {
     pub(crate) draft: &'d mut Draft<'a>,
-    pub(crate) request: &'a Confirm,
+    pub(crate) request: &'d Confirm,
+    /// See [`ConfirmProgress::trainings_unknown`].
     pub(crate) unknown: usize,
     pub(crate) ahead: Sides<Work>,
     pub(crate) avif: Avif,
 }
 
-/// Plans the confirmation, if the build has one. `can_start` says whether the profile and the recipe are known, and `test` is
-/// what a joint search wants compared.
-pub(super) fn plan<'a>(
-    draft: &mut Draft<'a>,
-    can_start: bool,
-    test: Option<&'a FinalTest>,
-) -> ConfirmProgress {
+/// Plans the confirmation, if the build has one.
+pub(super) fn plan(draft: &mut Draft) -> ConfirmProgress {
     let Some(request) = draft.build.confirmation() else {
         draft.restate_missing();
         return ConfirmProgress {
@@ -88,26 +73,13 @@ pub(super) fn plan<'a>(
             ..ConfirmProgress::default()
         };
     };
-    let mut confirming = Confirming {
-        draft,
-        request: test.map_or(request, |test| &test.request),
-        unknown: request.trainings_max(),
-        ahead: Default::default(),
-        avif: Avif::NotCompared,
-    };
+    let mut confirming = Confirming::new(draft, request);
+    confirming.unknown = request.trainings_max();
     confirming.ahead = Sides::from_fn(|side| confirming.expected(side, None));
-    let found = if let Some(setup) = &confirming.draft.build.model {
-        model::plan(&mut confirming, setup)
-    } else if confirming.draft.build.joint.is_some() && request.suits_joint_test() {
+    let found = confirming.draft.build.method().confirm(&mut confirming);
+    if confirming.draft.cuts.end_choices() {
         confirming.unknown = 0;
-        confirming.ahead = Sides::default();
-        test.map_or(Err(Pending::Waits), |test| confirming.test_joint(test))
-    } else if can_start {
-        confirming.run()
-    } else {
-        Err(Pending::Waits)
-    };
-    confirming.expect_only_tests();
+    }
     let (is_over, unknown) = (!matches!(found, Err(Pending::Waits)), confirming.unknown);
     let mut ahead = Work::default();
     confirming
@@ -129,23 +101,21 @@ pub(super) fn plan<'a>(
     }
 }
 
-/// All results, or the most serious reason why not. Unlike `collect`, it plans the steps after one that waits.
-pub(crate) fn all<T>(steps: impl Iterator<Item = Result<T, Pending>>) -> Result<Vec<T>, Pending> {
-    let mut steps: Vec<_> = steps.collect();
-    steps.sort_by_key(|step| !matches!(step, Err(Pending::Missing(_))));
-    steps.into_iter().collect()
-}
-
-/// The same for two steps.
-pub(crate) fn both<A, B>(first: Result<A, Pending>, second: Result<B, Pending>) -> Result<(A, B), Pending> {
-    match (first, second) {
-        (Err(Pending::Waits), Err(why)) => Err(why),
-        (first, second) => Ok((first?, second?)),
+impl<'d, 'a> Confirming<'d, 'a> {
+    /// A confirmation that expects no further work.
+    pub(crate) fn new(draft: &'d mut Draft<'a>, request: &'d Confirm) -> Self {
+        Confirming {
+            draft,
+            request,
+            unknown: 0,
+            ahead: Sides::default(),
+            avif: Avif::NotCompared,
+        }
     }
-}
 
-impl<'a> Confirming<'_, 'a> {
-    fn run(&mut self) -> Result<(), Pending> {
+    /// The usual confirmation: it searches the method's formats and ordinary files, and tests the finalists of both.
+    pub(crate) fn run(&mut self) -> Result<(), Pending> {
+        wait_until(self.draft.is_profiled && !self.draft.awaits_recipe && self.draft.refused.is_none())?;
         let reference = Storage::Files(self.draft.build.reference());
         let searched = self.evaluate(reference, 0, self.request.search_images, false);
         let reference = match (searched, self.nets(reference, true)) {
@@ -203,8 +173,7 @@ impl<'a> Confirming<'_, 'a> {
         );
         let again = request.compared_seeds().filter(|seed| *seed > 0).count();
         if self.draft.cuts.end_choices() {
-            // The root of a chain is already trained like a finalist.
-            let trainings = again + usize::from(build.embedding.is_some());
+            let trainings = again + usize::from(!build.facts().trains_first_finalist);
             let finalists = f64::from(side == Side::Formats);
             work.add(finalists * trainings as f64, Work::of_training(build, input));
             work.add(
@@ -230,16 +199,7 @@ impl<'a> Confirming<'_, 'a> {
 
     fn formats(&mut self) -> Result<Searched, Pending> {
         if !self.request.formats.is_empty() {
-            // Formats with tables have no cost until the design has ended.
-            if self
-                .draft
-                .findings
-                .design
-                .as_ref()
-                .is_some_and(|design| !design.complete)
-            {
-                return Err(Pending::Waits);
-            }
+            wait_until(!self.draft.is_learning_formats)?;
             let named = self.named();
             // Their scores say where they belong among the tests of the files.
             let is_ranked = self.request.release() >= Release::A55b8344 && self.request.trainings > 0;
@@ -370,16 +330,18 @@ impl<'a> Confirming<'_, 'a> {
         }
         let has_strong_rivals = self.request.release() >= Release::A55b8344;
         let mut parent = None;
-        // A design's shared net has the spec's layers and settings, so a found recipe is trained in full instead, and so is its reference.
+        // A method's own net has the spec's layers and settings, so a found recipe is trained in full instead, and so is its reference.
         let mut task = if keeps_recipe_of_spec {
             training(draft.build, storage.input(), None, draft.findings.batch)
         } else if let Some(found) = draft.found_training() {
             Task::Train(recipe::on_input(draft.build, found, storage.input()))
         } else {
-            parent = design::parent(draft, storage.input(), has_strong_rivals);
-            if draft.build.design.is_some() && parent.is_none() {
-                return Err(Pending::Missing("the shared net".into()));
-            }
+            let purpose = Purpose::Confirmation(self.request.release());
+            parent = draft
+                .build
+                .method()
+                .candidates()
+                .parent(draft, storage.input(), purpose)?;
             training(draft.build, storage.input(), parent, draft.findings.batch)
         };
         if let Task::Train(task) = &mut task {

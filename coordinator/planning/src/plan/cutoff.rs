@@ -1,20 +1,22 @@
 //! Which tasks the [cutoffs](crate::budget) of a build leave out of its plan.
 
+use super::method::Costs;
+use super::stage::Cut;
 use super::{Ended, Plan, Planned, Results, Stage};
 use crate::budget::{CutScope, refusal};
 use crate::build::Build;
-use imgcalc_shared::task::{FasterStep, ModelStep, Task, TaskId};
+use imgcalc_shared::task::{Task, TaskId};
 use std::collections::BTreeSet;
 
-pub(crate) struct Cuts {
+pub(crate) struct Cuts<'a> {
     /// The order of the last result that the searches use, and the same for the choice of finalists.
     searches: Option<u64>,
     choices: Option<u64>,
-    has_students: bool,
-    /// The embedding or the first training of the chain. Without it, nothing is known about any format.
+    costs: &'a dyn Costs,
+    /// See [`Cut::SearchesAfterFirst`].
     root: Option<TaskId>,
     /// Whether the confirmation can do without the tasks that it is planning.
-    pub(super) is_optional: bool,
+    pub(crate) is_optional: bool,
     /// The stages that have lost tasks so far.
     pub(crate) stages: BTreeSet<Stage>,
 }
@@ -35,13 +37,13 @@ impl Results for EndedBy<'_> {
     }
 }
 
-impl Cuts {
-    pub(super) fn of(build: &Build) -> Cuts {
+impl<'a> Cuts<'a> {
+    pub(crate) fn of(build: &'a Build) -> Cuts<'a> {
         let after = |scope| build.cutoff_of(scope).map(|cutoff| cutoff.after);
         Cuts {
             searches: after(CutScope::Searches),
             choices: after(CutScope::Choices),
-            has_students: build.faster().is_some(),
+            costs: build.method().costs(),
             root: None,
             is_optional: false,
             stages: BTreeSet::new(),
@@ -52,7 +54,7 @@ impl Cuts {
         self.choices.is_some()
     }
 
-    pub(super) fn search_results<'a>(&self, results: &'a dyn Results) -> EndedBy<'a> {
+    pub(crate) fn search_results<'r>(&self, results: &'r dyn Results) -> EndedBy<'r> {
         EndedBy {
             results,
             order: self.searches.unwrap_or(u64::MAX),
@@ -60,42 +62,25 @@ impl Cuts {
     }
 
     /// A result that comes after the cutoff is not used, because it could change the finalists during their test.
-    pub(super) fn leave_out(&mut self, id: TaskId, task: &Task, stage: Stage, results: &dyn Results) -> bool {
-        let last = match stage {
-            Stage::Profile | Stage::Columns | Stage::Final | Stage::Job => None,
-            Stage::Embedding | Stage::Chain if *self.root.get_or_insert(id) == id => None,
-            // All trainings of a design start from its shared nets.
-            Stage::Design if matches!(task, Task::Train(_)) || task.is_profile() => None,
-            Stage::Embedding
-            | Stage::Design
-            | Stage::Chain
-            | Stage::Nets
-            | Stage::Trials
-            | Stage::Compared => self.searches,
-            // Nothing depends on a baseline, and the confirmation may train the same net later.
-            Stage::Baseline => self.searches.and(Some(u64::MAX)),
-            Stage::Confirm if self.has_students => self.choices.filter(|_| teaches(task)),
-            Stage::Confirm => self.choices.filter(|_| self.is_optional && !task.is_profile()),
+    pub(crate) fn leave_out(&mut self, id: TaskId, task: &Task, stage: Stage, results: &dyn Results) -> bool {
+        let cut = stage.facts().cut;
+        let last = match cut {
+            Cut::Never => None,
+            Cut::SearchesAfterFirst if *self.root.get_or_insert(id) == id => None,
+            Cut::SearchesAfterFirst | Cut::Searches => self.searches,
+            Cut::SearchesUnlessEnded => self.searches.and(Some(u64::MAX)),
+            Cut::Choices => self.choices,
         };
+        let usually = cut != Cut::Choices || self.is_optional && !task.is_profile();
+        let last = last.filter(|_| self.costs.is_optional(task, stage).unwrap_or(usually));
         let is_cut = last.is_some_and(|last| results.ended(&id).is_none_or(|ended| ended.order > last));
         self.stages.extend(is_cut.then_some(stage));
         is_cut
     }
 }
 
-/// Whether a task of a search for a faster model only serves the training of students.
-fn teaches(task: &Task) -> bool {
-    match task {
-        Task::Model(task) => matches!(
-            task.step,
-            ModelStep::Faster(FasterStep::Teach(_) | FasterStep::TeachScaled(_) | FasterStep::See(_))
-        ),
-        task => matches!(task, Task::Train(_) | Task::ProfileTraining(_)),
-    }
-}
-
 /// Removes the columns that only tasks that were left out would have read.
-pub(super) fn drop_unread_columns(tasks: &mut Vec<Planned>) {
+pub(crate) fn drop_unread_columns(tasks: &mut Vec<Planned>) {
     let needed: BTreeSet<TaskId> = tasks.iter().flat_map(|planned| planned.needs.clone()).collect();
     tasks.retain(|planned| {
         let is_for_tasks = matches!(&planned.task, Task::Columns(task) if task.row_groups.is_none());
@@ -104,14 +89,8 @@ pub(super) fn drop_unread_columns(tasks: &mut Vec<Planned>) {
 }
 
 impl Plan {
-    /// Expects no more tasks of searches that have been cut off, and ends a build whose budget is too small.
+    /// Ends a build whose budget is too small.
     pub(super) fn within_budget(mut self, build: &Build) -> Plan {
-        if build.cutoff().is_some() {
-            self.chain_expected = self.progress(Stage::Chain).1;
-            self.baselines_unknown = 0;
-            self.trials_unknown = 0;
-            self.nets_unknown = 0;
-        }
         if let Some(cutoff) = build.cutoff_of(CutScope::Everything) {
             self.refused.get_or_insert_with(|| refusal(build, cutoff.least));
             self.complete = true;
@@ -121,16 +100,9 @@ impl Plan {
 
     /// Says what the budget has left out; `None` if it paid for everything.
     pub fn left_out(&self, build: &Build) -> Option<String> {
-        let name = |stage: &Stage| match stage {
-            Stage::Embedding => Some("the embedding"),
-            Stage::Design | Stage::Chain => Some("the search over formats"),
-            Stage::Nets => Some("the search over nets"),
-            Stage::Trials => Some("the search over hyper-parameters"),
-            Stage::Compared => Some("the compared strategies"),
-            Stage::Baseline => Some("the baselines"),
-            Stage::Confirm if build.faster().is_some() => Some("the training of students"),
-            Stage::Confirm => Some("the choice of finalists among formats and ordinary files"),
-            Stage::Profile | Stage::Columns | Stage::Final | Stage::Job => None,
+        let name = |&stage: &Stage| {
+            let of_method = (stage == Stage::Confirm).then(|| build.facts().choices);
+            of_method.or(stage.facts().words)
         };
         let names: Vec<&str> = self.cut_stages.iter().filter_map(name).collect();
         let limit = build.limit().filter(|_| !names.is_empty())?;

@@ -1,9 +1,10 @@
 //! A plan under construction: its tasks, without duplicates and with their dependencies, and the findings.
 
 use super::cutoff::{Cuts, EndedBy};
-use super::{Planned, Readiness, Results, Stage};
+use super::pending::{Pending, wait_until};
+use super::{Planned, Readiness, Results, Resumable, Stage};
 use crate::build::Build;
-use crate::explore::Findings;
+use crate::findings::Findings;
 use imgcalc_shared::format::{Family, Format, Quantisation};
 use imgcalc_shared::net::side_min;
 use imgcalc_shared::task::{ColumnsTask, Encoding, Files, Input, Outcome, Task, TaskId, TrainTask};
@@ -19,14 +20,21 @@ pub(crate) struct Draft<'a> {
     pub(crate) findings: Findings,
     /// Why the results so far make the rest pointless.
     pub(crate) refused: Option<String>,
-    pub(crate) cuts: Cuts,
+    pub(crate) cuts: Cuts<'a>,
+    /// Whether the profile has ended.
+    pub(crate) is_profiled: bool,
+    /// Whether the net and the settings of the confirmation are still to be chosen.
+    pub(crate) awaits_recipe: bool,
+    /// Whether the method may still learn formats. Those have no costs until it has ended.
+    pub(crate) is_learning_formats: bool,
+    /// The estimated cost of the rounds that are not planned yet: see [`Planned::path`].
+    pub(crate) path_ahead: f64,
+    pub(crate) resumable: Option<Box<dyn Resumable>>,
     planned: Vec<Planned>,
     index: BTreeMap<TaskId, usize>,
     columns: BTreeMap<Family, TaskId>,
-    /// For each format to deploy, its training in the chain at the time the final training was requested.
-    pub(crate) links_before: BTreeMap<Format, Option<TaskId>>,
-    /// The first round of the chain after the request for a confirmation, once all earlier ones have ended.
-    pub(crate) confirmed_before: Option<usize>,
+    /// For each format to deploy, the method's training on it at the time the final training was requested.
+    pub(crate) trained_before: BTreeMap<Format, Option<TaskId>>,
 }
 
 /// The state of a planned task, according to the results so far.
@@ -46,6 +54,10 @@ impl WantedTask<'_> {
         self.status.has_ended()
     }
 
+    pub(crate) fn ended(&self) -> Result<(), Pending> {
+        wait_until(self.has_ended())
+    }
+
     pub(crate) fn is_abandoned(&self) -> bool {
         self.status == Readiness::Quarantined
     }
@@ -53,21 +65,21 @@ impl WantedTask<'_> {
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(build: &'a Build, feasible: &'a [Format], results: &'a dyn Results) -> Self {
-        let compared = build.compared.iter().map(|&strategy| (strategy, Vec::new()));
         Draft {
             build,
             feasible,
             results,
-            findings: Findings {
-                compared: compared.collect(),
-                ..Findings::default()
-            },
+            findings: Findings::default(),
             cuts: Cuts::of(build),
             planned: Vec::new(),
             index: BTreeMap::new(),
             columns: BTreeMap::new(),
-            links_before: BTreeMap::new(),
-            confirmed_before: None,
+            trained_before: BTreeMap::new(),
+            is_profiled: false,
+            awaits_recipe: false,
+            is_learning_formats: false,
+            path_ahead: 0.0,
+            resumable: None,
             refused: None,
         }
     }
@@ -139,7 +151,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Stages report the tasks that the budget has left out as missing. Only those that have failed are.
-    pub(super) fn restate_missing(&mut self) {
+    pub(crate) fn restate_missing(&mut self) {
         if !self.cuts.stages.is_empty() {
             let failed = self
                 .planned
@@ -184,16 +196,6 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The training of a format in the chain, if it has a result.
-    pub(crate) fn link(&self, format: Format) -> Option<TaskId> {
-        let is_link = |planned: &&Planned| {
-            planned.stage == Stage::Chain
-                && planned.status == Readiness::Done
-                && matches!(&planned.task, Task::Train(train) if train.input == Input::Format(format))
-        };
-        self.planned.iter().find(is_link).map(|planned| planned.id)
-    }
-
     /// The task that makes the columns of a family; added to the plan on first use. It makes the columns for
     /// all quantisation factors, each with the largest keeps in the space, because reading and transforming
     /// the images is most of the work.
@@ -224,14 +226,8 @@ impl<'a> Draft<'a> {
 
     /// The task that makes the columns that a training on this format reads.
     pub(crate) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
-        // A design and a joint search train on few of their formats.
-        let has_strong_rivals = self
-            .build
-            .design
-            .as_ref()
-            .is_some_and(|design| design.has_strong_rivals);
         let is_in_space = || self.findings.access.contains_key(&format) || self.feasible.contains(&format);
-        if !format.has_table() && !has_strong_rivals && self.build.joint.is_none() && is_in_space() {
+        if !format.has_table() && self.build.facts().shares_columns && is_in_space() {
             return self.columns(format.family());
         }
         let task = ColumnsTask {
@@ -241,11 +237,6 @@ impl<'a> Draft<'a> {
             row_groups: None,
         };
         self.want(Task::Columns(task), Stage::Columns)
-    }
-
-    /// The training of a design's shared net, once it is planned and unless it was abandoned.
-    pub(crate) fn shared_net(&self) -> Option<TaskId> {
-        self.findings.design.as_ref().map(|design| design.shared_net)
     }
 
     /// Whether the net and the augmentation work on images of these files' size.
@@ -262,9 +253,10 @@ impl<'a> Draft<'a> {
         is_taken && build.scratch.augment.check_pixels(size, build.channels).is_ok()
     }
 
-    /// Whether every task planned so far has finished.
-    pub(super) fn have_ended(&self) -> bool {
-        self.planned.iter().all(Planned::has_ended)
+    /// Ends the build for this reason.
+    pub(crate) fn refuse(&mut self, why: String) -> Pending {
+        self.refused = Some(why);
+        Pending::Waits
     }
 
     /// Returns the findings and the tasks, sorted by stage. Within a stage, tasks stay in the order in which

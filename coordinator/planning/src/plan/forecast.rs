@@ -1,7 +1,8 @@
 //! The worker time that a build still needs: the [`Prices`] of its open tasks, and of those that it has not planned yet.
 
-mod unplanned;
+pub(crate) mod unplanned;
 
+use super::method::Subject;
 use std::collections::{BTreeMap, BTreeSet};
 
 use imgcalc_shared::task::{Task, TaskId};
@@ -43,8 +44,9 @@ impl Forecast {
         running: &BTreeMap<TaskId, PartDone>,
     ) -> Option<Forecast> {
         let prices = Prices::of(build, plan, results, running);
-        let has_begun = build.model.is_none() && plan.tasks.iter().any(Planned::has_ended);
-        if build.table.is_some() || !(has_begun || prices.are_measured(build)) {
+        let subject = build.facts().subject;
+        let has_begun = subject == Subject::Net && plan.tasks.iter().any(Planned::has_ended);
+        if subject == Subject::Nothing || !(has_begun || prices.are_measured(build)) {
             return None;
         }
         Some(if is_profiling(plan) {
@@ -119,11 +121,14 @@ impl Forecast {
         if plan.complete {
             return forecast;
         }
-        let division = plan.findings.division.as_ref();
-        let (mut later_search, mut later_confirm) = match division {
-            Some(division) => (division.search_seconds_ahead, division.confirm_seconds_ahead),
-            None => Unplanned::new(build, plan, &forecast.prices).seconds(),
-        };
+        let ahead = build.method().seconds_ahead(&Unplanned {
+            build,
+            plan,
+            prices: &forecast.prices,
+        });
+        let is_cut_off = build.cutoff().is_some() && !ahead.has_open_tasks;
+        let mut later_search = if is_cut_off { 0.0 } else { ahead.searches };
+        let mut later_confirm = ahead.confirmation;
         let mut for_confirmation: BTreeSet<TaskId> = BTreeSet::new();
         let mut following: BTreeMap<TaskId, f64> = BTreeMap::new();
         // A task is listed after those that it needs.
@@ -138,8 +143,9 @@ impl Forecast {
             } else {
                 (&mut forecast.search_seconds, &mut later_search)
             };
-            // The figures of a joint search include its open tasks.
-            *later -= division.map_or(0.0, |_| whole);
+            if ahead.has_open_tasks {
+                *later -= whole;
+            }
             *sum += left;
             if planned.task.is_profile() {
                 forecast.profile_seconds += left;
@@ -166,7 +172,5 @@ fn open_profiles(plan: &Plan) -> impl Iterator<Item = &Planned> {
 
 /// Whether the searches wait for the first profile. A build that has moved to other hardware has another one later.
 fn is_profiling(plan: &Plan) -> bool {
-    plan.findings.buckets.is_none()
-        && plan.findings.division.is_none()
-        && open_profiles(plan).next().is_some()
+    !plan.findings.has_first_times && open_profiles(plan).next().is_some()
 }

@@ -3,8 +3,8 @@
 //! What a cutoff must reserve is the forecast of the plan that would follow it. The tasks of that plan always run. Any other task
 //! starts only if it can end without touching the reserve.
 
-use super::confirm::tests_model;
 use super::cutoff::Cuts;
+use super::method::Subject;
 use super::{Forecast, Plan, Planned, Prices, Results, Stage, plan};
 use crate::budget::{CutScope, Cutoff, Limit, Spending};
 use crate::build::{Amendment, Build};
@@ -17,8 +17,8 @@ const MARGIN: f64 = 1.3;
 const ADVISED_MARGIN: f64 = 1.5;
 /// The share of the budget that is also kept back, for small tasks that no forecast knows.
 const CUSHION_SHARE: f64 = 0.02;
-/// A joint search shortens its last trainings to make up for lost time, so its searches reserve only this share of them.
-const JOINT_RESERVE_SHARE: f64 = 0.7;
+/// A method that divides the budget shortens its last trainings to make up for lost time, so its searches reserve only this share of them.
+const DIVIDED_RESERVE_SHARE: f64 = 0.7;
 /// Everything stops at this share of the budget.
 const HARD_STOP: f64 = 1.05;
 /// Number of tasks that show the speed of a model. The first one also loads it.
@@ -62,7 +62,7 @@ pub struct Outlook {
     searched_seconds: f64,
     /// Whether the build divides its budget itself, and keeps its own margin.
     divides_budget: bool,
-    tests_model: bool,
+    has_shared_test: bool,
     whole: Rest,
     was_paid_for: bool,
     /// The cutoffs that would save work, the mildest first. Empty while the whole rest is paid for.
@@ -123,9 +123,10 @@ impl Situation<'_> {
         self.build.grants().last().map_or(0.0, |grant| grant.seconds)
     }
 
-    /// A forecast during the profile is slow and rough, so it only serves a refusal. A joint search and a model have none.
+    /// A forecast during the profile is slow and rough, so it only serves a refusal. A model, and a method that divides the budget, have none.
     fn forecast(&self, build: &Build, plan: &Plan) -> Option<Forecast> {
-        if self.seconds_left() > 0.0 || build.joint.is_some() || build.model.is_some() {
+        let facts = build.facts();
+        if self.seconds_left() > 0.0 || facts.divides_budget || facts.subject != Subject::Net {
             Forecast::of(build, plan, self.results)
         } else {
             Forecast::with_running(build, plan, self.results, &BTreeMap::new())
@@ -187,8 +188,8 @@ impl Outlook {
             is_profiling: profiled < profiles,
             ended: orders.len(),
             searched_seconds: now.searched_seconds(&plan),
-            divides_budget: plan.findings.division.is_some(),
-            tests_model: tests_model(now.build, &plan.tasks),
+            divides_budget: now.build.facts().divides_budget && plan.findings.has_first_times,
+            has_shared_test: now.build.method().costs().has_shared_test(now.build, &plan.tasks),
             whole: Rest::of(&plan, forecast.as_ref()),
             forecast,
             was_paid_for: true,
@@ -242,7 +243,7 @@ impl Outlook {
     }
 
     fn pays_for_all(&self, now: &Situation) -> bool {
-        let margin = if self.divides_budget || self.tests_model {
+        let margin = if self.divides_budget || self.has_shared_test {
             1.0
         } else {
             MARGIN
@@ -276,7 +277,8 @@ impl Outlook {
         let stopping = now.stop_seconds * now.running.len() as f64 * spending.cost_of_second();
         let is_spent = |limit: Limit| left <= 0.0 && spending.spent() + stopping >= HARD_STOP * limit.amount;
         let is_early = self.ended == 0 || left > now.granted_seconds() / 2.0;
-        let is_timed = !self.is_profiling && (now.build.model.is_none() || self.ended >= MODEL_TASKS_MIN);
+        let is_timed = !self.is_profiling
+            && (now.build.facts().subject == Subject::Net || self.ended >= MODEL_TASKS_MIN);
         let can_tell = self.forecast.is_some() && is_timed && !self.divides_budget;
         spending.limit.is_some_and(is_spent)
             || is_early && can_tell && self.least_seconds(now) > left.max(0.0) + now.interrupted_seconds
@@ -284,7 +286,7 @@ impl Outlook {
 
     fn reserve(&self, now: &Situation, scope: CutScope, rest: &Rest) -> f64 {
         let reserve = MARGIN * self.remaining(now, rest) + CUSHION_SHARE * now.granted_seconds();
-        if self.tests_model {
+        if self.has_shared_test {
             // All finalists share its tasks, so a part of this test is worth nothing.
             f64::INFINITY
         } else if self.divides_budget && scope == CutScope::Searches {
@@ -293,7 +295,7 @@ impl Outlook {
                 .forecast
                 .as_ref()
                 .map_or(rest.seconds, |forecast| forecast.confirm_seconds);
-            self.remaining(now, rest).min(JOINT_RESERVE_SHARE * planned)
+            self.remaining(now, rest).min(DIVIDED_RESERVE_SHARE * planned)
         } else if self.divides_budget {
             self.remaining(now, rest)
         } else if scope == CutScope::Searches {

@@ -37,9 +37,9 @@ impl Pace {
         Duration::try_from_secs_f64(sum.took.as_secs_f64() * part).ok()
     }
 
-    /// Expected duration of a trial that a search has not chosen yet.
-    pub fn expected_trial(&self) -> Option<Duration> {
-        let sum = self.0.get(&(Stage::Trials, true))?;
+    /// Expected duration of a training that the search of a stage has not chosen yet.
+    pub fn expected_in(&self, stage: Stage) -> Option<Duration> {
+        let sum = self.0.get(&(stage, true))?;
         Some(sum.took / sum.tasks)
     }
 

@@ -6,6 +6,7 @@
 
 mod speeds;
 
+use super::method::Subject;
 use std::collections::BTreeMap;
 
 use imgcalc_shared::dataset::Subset;
@@ -19,7 +20,7 @@ use crate::build::Build;
 use speeds::Speeds;
 
 /// The seconds to lease a task and to commit its result.
-pub(super) const TASK_SECONDS: f64 = 0.2;
+pub(crate) const TASK_SECONDS: f64 = 0.2;
 /// A training also builds its net, and stores its weights.
 const TRAINING_SECONDS: f64 = 0.4;
 /// An epoch also gathers and augments its images.
@@ -58,7 +59,7 @@ pub struct PartDone {
 
 /// What takes most of a task's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Activity {
+pub(crate) enum Activity {
     Timing,
     Encoding,
     Avif,
@@ -128,7 +129,8 @@ impl Prices {
 
     /// Whether the build's net or model was timed.
     pub fn are_measured(&self, build: &Build) -> bool {
-        self.model_seconds.is_some() || build.faster().is_some() || self.knows(&build.net)
+        let is_known = matches!(build.facts().subject, Subject::Model { seconds: Some(_) });
+        self.model_seconds.is_some() || is_known || self.knows(&build.net)
     }
 
     /// The worker seconds of a whole task.
@@ -136,13 +138,13 @@ impl Prices {
         self.seconds_in(build, task, None)
     }
 
-    pub(super) fn seconds_in(&self, build: &Build, task: &Task, stage: Option<Stage>) -> f64 {
+    pub(crate) fn seconds_in(&self, build: &Build, task: &Task, stage: Option<Stage>) -> f64 {
         let (activity, net, seconds) = self.listed(build, task);
         seconds * self.correction(activity, net, stage)
     }
 
     /// Whether a profile or a timing has measured this net.
-    pub(super) fn knows(&self, net: &Net) -> bool {
+    pub(crate) fn knows(&self, net: &Net) -> bool {
         self.speeds.position(net).is_some()
     }
 
@@ -174,7 +176,7 @@ impl Prices {
     }
 
     /// The ratio of real to listed seconds. Each group refines the ratio of the wider one.
-    pub(super) fn correction(&self, activity: Activity, net: Option<&Net>, stage: Option<Stage>) -> f64 {
+    pub(crate) fn correction(&self, activity: Activity, net: Option<&Net>, stage: Option<Stage>) -> f64 {
         let groups = self.groups(activity, net, stage);
         let known = groups.iter().filter_map(|group| self.evidence.get(group));
         known.fold(1.0, |wider, evidence| {
@@ -185,21 +187,19 @@ impl Prices {
     }
 
     /// The list price of a training step for one image. `area` is a share of the full size.
-    pub(super) fn step(&self, build: &Build, net: &Net, area: f64) -> f64 {
+    pub(crate) fn step(&self, build: &Build, net: &Net, area: f64) -> f64 {
         self.speeds.step(build, net, area * pixels(build))
     }
 
     /// The same for a forward pass.
-    pub(super) fn forward(&self, build: &Build, net: &Net, area: f64) -> f64 {
+    pub(crate) fn forward(&self, build: &Build, net: &Net, area: f64) -> f64 {
         FORWARD_SHARE * self.step(build, net, area)
     }
 
     /// The list price of [`Work::epochs`].
-    pub(super) fn epoch(&self, build: &Build) -> f64 {
-        let image = if build.model.is_some() {
-            let timed = self
-                .model_seconds
-                .or(build.faster().map(|faster| faster.model_seconds));
+    pub(crate) fn epoch(&self, build: &Build) -> f64 {
+        let image = if let Subject::Model { seconds } = build.facts().subject {
+            let timed = self.model_seconds.or(seconds);
             timed.unwrap_or(0.0) + CODEC_PIXEL_SECONDS * pixels(build) / threads(build)
         } else {
             EPOCH_OVERHEAD * self.step(build, &build.net, 1.0)
@@ -208,7 +208,7 @@ impl Prices {
     }
 
     /// The list price of a training, without encoding any files.
-    pub(super) fn training(&self, build: &Build, net: &Net, area: f64, epochs: f64, images: Subset) -> f64 {
+    pub(crate) fn training(&self, build: &Build, net: &Net, area: f64, epochs: f64, images: Subset) -> f64 {
         let epoch = EPOCH_OVERHEAD * f64::from(images.train) + FORWARD_SHARE * f64::from(images.validation);
         let steps = epochs * epoch + FORWARD_SHARE * f64::from(images.test);
         TRAINING_SECONDS
@@ -217,7 +217,7 @@ impl Prices {
     }
 
     /// The list price of timing a net in one of the rounds of an [`AlternatingTask`].
-    pub(super) fn timed_round(&self, build: &Build, net: &Net, area: f64, batch: u32) -> f64 {
+    pub(crate) fn timed_round(&self, build: &Build, net: &Net, area: f64, batch: u32) -> f64 {
         MEASUREMENT_SECONDS.max(2.0 * f64::from(batch) * self.forward(build, net, area))
     }
 
@@ -289,21 +289,10 @@ impl Prices {
                     AlternatingTask::ROUNDS as f64 * round.sum::<f64>(),
                 )
             }
-            // A student's training is cut to fit a time.
-            Task::Train(task) if let Some(faster) = build.faster() => {
-                let allowed = work.epochs * f64::from(build.images.train) * faster.model_seconds;
-                let needed = self.training(
-                    build,
-                    &task.net,
-                    task.input.area_share(size),
-                    epochs(task),
-                    task.images,
-                );
-                (
-                    Activity::Training,
-                    None,
-                    if self.knows(&task.net) { needed } else { allowed },
-                )
+            Task::Train(task)
+                if let Some(seconds) = build.method().costs().training_price(build, self, task) =>
+            {
+                (Activity::Training, None, seconds)
             }
             Task::Train(train) => {
                 let epochs = epochs(train).max(1.0);
@@ -393,29 +382,29 @@ fn finished(build: &Build, planned: &Planned, results: &dyn Results) -> Option<P
 }
 
 /// The epochs that a task runs.
-pub(super) fn epochs(task: &TrainTask) -> f64 {
+pub(crate) fn epochs(task: &TrainTask) -> f64 {
     task.until()
         .saturating_sub(task.range.map_or(0, |range| range.after))
         .into()
 }
 
 /// The list price of [`Work::avif_pixels`].
-pub(super) fn avif(build: &Build, work: Work) -> f64 {
+pub(crate) fn avif(build: &Build, work: Work) -> f64 {
     work.avif_pixels * AVIF_PIXEL_SECONDS / threads(build)
 }
 
 /// The list price of transforming an image, and storing it in formats whose shares of its area add up to `areas`.
-pub(super) fn encoding(build: &Build, areas: f64) -> f64 {
+pub(crate) fn encoding(build: &Build, areas: f64) -> f64 {
     (1.0 + areas) * build.pixel_shape().values() as f64 * ENCODE_VALUE_SECONDS / threads(build)
 }
 
 /// The list price of decoding an image on one core.
-pub(super) fn decoding(build: &Build, area: f64) -> f64 {
+pub(crate) fn decoding(build: &Build, area: f64) -> f64 {
     area * build.pixel_shape().values() as f64 * DECODE_VALUE_SECONDS
 }
 
 /// The share of the full size that an input has.
-pub(super) fn area_of(build: &Build, shape: InputShape) -> f64 {
+pub(crate) fn area_of(build: &Build, shape: InputShape) -> f64 {
     f64::from(shape.height) * f64::from(shape.width) / pixels(build)
 }
 

@@ -1,11 +1,12 @@
 //! The profile stage: access per family, execution per distinct input shape, the baselines, and the
 //! training batch size if it is chosen automatically.
 
-use super::Stage;
 use super::draft::Draft;
+use super::pending::{Pending, wait_until};
+use super::{Planned, Stage};
 use crate::build::Build;
-use crate::explore::{Findings, best_batch};
-use crate::methods::design::Design;
+use crate::explore::best_batch;
+use crate::findings::Findings;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, by_family};
 use imgcalc_shared::release::Release;
@@ -19,19 +20,30 @@ const BATCHES: [u32; 7] = [16, 32, 64, 128, 256, 512, 1024];
 /// Maximum number of failed profiles listed in a message.
 const MISSING_MAX: usize = 3;
 
-/// Plans the stage and records the measurements so far in the findings.
-pub(super) fn plan(draft: &mut Draft) {
+/// Plans the stage and records the measurements so far in the findings. Refuses a build whose limits no format meets.
+pub(crate) fn plan(draft: &mut Draft) -> Result<(), Pending> {
+    wait_until(draft.refused.is_none())?;
     let (build, feasible) = (draft.build, draft.feasible);
     let class = draft.class_for(build.class(), |class| tasks(build, feasible, class));
     draft.findings.hardware = Some(class.into());
     for task in tasks(build, feasible, class) {
         want(draft, task);
     }
+    wait_until(draft.tasks().iter().all(Planned::has_ended))?;
+    draft.is_profiled = true;
+    if let Some(why) = refusal(build, feasible, &draft.findings) {
+        return Err(draft.refuse(why));
+    }
+    draft.findings.has_first_times = true;
+    Ok(())
 }
 
 /// The class for later tasks whose times are compared with the profile's. If the build has moved before they have ended, the profile
-/// is measured there too, and replaces the earlier one from this point of the plan on. `None` until then.
-pub(crate) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<Task>) -> Option<&'a str> {
+/// is measured there too, and replaces the earlier one from this point of the plan on.
+pub(crate) fn class_with<'a>(
+    draft: &mut Draft<'a>,
+    later: impl Fn(&str) -> Vec<Task>,
+) -> Result<&'a str, Pending> {
     let class = draft.class_for(draft.build.class(), |class| {
         [inference_tasks(draft, class), later(class)].concat()
     });
@@ -40,9 +52,7 @@ pub(crate) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<
         let open = tasks
             .iter()
             .filter(|&task| !draft.want(task.clone(), Stage::Profile).has_ended());
-        if open.count() > 0 {
-            return None;
-        }
+        wait_until(open.count() == 0)?;
         let findings = &mut draft.findings;
         findings.hardware = Some(class.into());
         findings.access.clear();
@@ -50,17 +60,16 @@ pub(crate) fn class_with<'a>(draft: &mut Draft<'a>, later: impl Fn(&str) -> Vec<
         findings.files.clear();
         tasks.into_iter().for_each(|task| want(draft, task));
     }
-    Some(class)
+    Ok(class)
 }
 
 /// The tasks that repeat the profile on a class, with the learned tables. The batch size of the trainings stays.
-pub(super) fn inference_tasks(draft: &Draft, class: &str) -> Vec<Task> {
+pub(crate) fn inference_tasks(draft: &Draft, class: &str) -> Vec<Task> {
     let mut all = tasks(draft.build, draft.feasible, class);
     all.retain(|task| !matches!(task, Task::ProfileTraining(_)));
-    if let Some(design) = &draft.findings.design
-        && !design.tables.is_empty()
-    {
-        all.push(access(draft.build, design.tables.clone(), class));
+    let learned = &draft.findings.learned_formats;
+    if !learned.is_empty() {
+        all.push(access(draft.build, learned.clone(), class));
     }
     all
 }
@@ -141,10 +150,10 @@ fn steps(build: &Build, feasible: &[Format], class: &str) -> Option<Task> {
     })
 }
 
-/// The distinct input shapes of the formats, including those that a design learns.
-pub(super) fn format_shapes(build: &Build, feasible: &[Format]) -> BTreeSet<InputShape> {
-    let with_tables = build.design.iter().flat_map(Design::starts);
-    let formats = feasible.iter().copied().chain(with_tables);
+/// The distinct input shapes of the formats, including those that the method learns.
+pub(crate) fn format_shapes(build: &Build, feasible: &[Format]) -> BTreeSet<InputShape> {
+    let further = build.method().candidates().further_formats();
+    let formats = feasible.iter().copied().chain(further);
     formats.map(|format| build.shape(format)).collect()
 }
 
@@ -159,7 +168,7 @@ fn shapes(build: &Build, feasible: &[Format]) -> BTreeSet<InputShape> {
 }
 
 /// Why no training should run for this build: a budget that no format meets, or no successful profile.
-pub(super) fn refuse(build: &Build, feasible: &[Format], findings: &Findings) -> Option<String> {
+fn refusal(build: &Build, feasible: &[Format], findings: &Findings) -> Option<String> {
     let timed = feasible.iter().filter_map(|&format| {
         let time = findings.time_us(build, format)?;
         Some((time, findings.access.get(&format)?.batch.bytes))
@@ -203,7 +212,7 @@ pub(super) fn refuse(build: &Build, feasible: &[Format], findings: &Findings) ->
     None
 }
 
-pub(super) fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
+pub(crate) fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
     match (outcome, task) {
         (Outcome::ProfileAccess { rows }, _) => {
             findings

@@ -1,149 +1,9 @@
-//! Chooses the net and the hyper-parameters of confirmations and final trainings; see [`crate::confirm::recipe`].
-//!
-//! The searches' own accuracies cannot decide this: their trainings may have other epochs than the spec's, and a link of the
-//! chain has inherited its weights.
+//! Applies the net and the hyper-parameters that a search has found to confirmations and final trainings.
 
 use super::draft::Draft;
-use super::{Stage, profile};
 use crate::build::Build;
-use crate::confirm::recipe::{Recipe, Recipes};
-use crate::explore::SearchFacts;
-use crate::search::at_point;
-use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
-use imgcalc_shared::training::{Hyper, Net};
-
-/// Plans the comparison, and returns whether it has ended. The searches must have ended.
-pub(super) fn plan(draft: &mut Draft) -> bool {
-    let build = draft.build;
-    let findings = &draft.findings;
-    let nets = findings.nets.as_ref().filter(|nets| nets.best.is_some());
-    let trials = findings.hyper.as_ref().map(|found| &found.facts);
-    let trials = trials.filter(|trials| trials.best.is_some());
-    let searched = nets.map(|nets| (nets.format, nets.time_us));
-    let Some((format, time_us_max)) = searched.or(trials.map(|trials| (trials.format, trials.time_us)))
-    else {
-        return true;
-    };
-    let times = findings.time_us(build, format).zip(nets.and(time_us_max));
-    let is_own_too_slow = times.is_some_and(|(own, most)| own > most);
-
-    let mut task = TrainTask {
-        dataset: build.dataset,
-        images: build.images,
-        input: Input::Format(format),
-        net: build.net.clone(),
-        hyper: build.hyper(false, findings.batch),
-        start: build.start,
-        threads: build.threads,
-        range: None,
-        mix: Vec::new(),
-        lessons: None,
-    };
-    let mut entries = vec![(task.clone(), None, None)];
-    let best_net = nets.and_then(|nets| nets.best());
-    if let Some(best) = best_net {
-        task.net = best.net.clone();
-        task.start = Start::Scratch;
-        entries.push((task.clone(), Some(best.words()), None));
-    }
-    if let Some(trials) = trials {
-        task.hyper = with_best_trial(build, task.hyper, trials);
-        let point = trials.best.as_ref().map(|best| best.point.clone());
-        let task = on_input(build, &task, task.input);
-        entries.push((task, best_net.map(|best| best.words()), point));
-    }
-
-    if draft.columns_of(format).is_abandoned() {
-        lack(draft, format);
-        return true;
-    }
-    let mut have_ended = true;
-    let mut recipes = Vec::new();
-    for (task, found_net, found_hyper) in entries {
-        let net = task.net.clone();
-        let wanted = draft.want(Task::Train(task), Stage::Confirm);
-        have_ended &= wanted.has_ended();
-        if wanted.is_abandoned() {
-            lack(draft, format);
-        }
-        recipes.extend(wanted.outcome.and_then(Outcome::trained).map(|trained| Recipe {
-            too_slow: found_net.is_none() && is_own_too_slow,
-            net,
-            found_net,
-            found_hyper,
-            task: wanted.id,
-            accuracy: trained.accuracy,
-        }));
-    }
-    // The sort is stable, so what was found wins a tie.
-    recipes.sort_by(|a, b| {
-        b.too_slow
-            .cmp(&a.too_slow)
-            .then(a.accuracy.total_cmp(&b.accuracy))
-    });
-    if have_ended && let Some(used) = recipes.pop() {
-        if used.found_net.is_some() {
-            measure(draft, &used.net);
-        }
-        draft.findings.recipes = Some(Recipes {
-            format,
-            time_us_max,
-            used,
-            rejected: recipes,
-        });
-    }
-    have_ended
-}
-
-fn lack(draft: &mut Draft, format: Format) {
-    let missing = format!("a training on {format} that compares what was found with the spec");
-    draft.findings.missing.push(missing);
-}
-
-/// Times a found net on all shapes, so that a deployment can meet any budget with it.
-fn measure(draft: &mut Draft, net: &Net) {
-    let build = draft.build;
-    let shapes = profile::format_shapes(build, draft.feasible);
-    let tasks = |class: &str| {
-        shapes
-            .iter()
-            .map(|&shape| profile::execute(build, net, shape, class))
-            .collect()
-    };
-    let Some(class) = profile::class_with(draft, tasks) else {
-        return;
-    };
-    for (&shape, task) in shapes.iter().zip(tasks(class)) {
-        let wanted = draft.want(task.clone(), Stage::Confirm);
-        if let Some(Outcome::ProfileExecute(profile)) = wanted.outcome {
-            draft.findings.execute_found.insert(shape, *profile);
-        } else if wanted.is_abandoned() {
-            draft.findings.missing.push(task.to_string());
-        }
-    }
-}
-
-/// These hyper-parameters with the point of the best trial, if there is one. The epochs stay.
-pub(crate) fn with_best_trial(build: &Build, own: Hyper, trials: &SearchFacts) -> Hyper {
-    let epochs = own.epochs;
-    // The point was validated against the search's number of epochs, so its warm-up may be longer than this training.
-    let longest = Hyper {
-        epochs: epochs.max(trials.epochs.max),
-        ..own.clone()
-    };
-    // `at_point` cannot fail: a spec whose points give invalid hyper-parameters is refused.
-    let Some(Ok(hyper)) = trials.best.as_ref().map(|best| at_point(&longest, &best.point)) else {
-        return own;
-    };
-    let fits = hyper.warmup_epochs < epochs;
-    Hyper {
-        epochs,
-        warmup_epochs: if fits { hyper.warmup_epochs } else { epochs / 2 },
-        augment: hyper.augment.in_format(trials.format, build.size),
-        ..hyper
-    }
-}
+use imgcalc_shared::task::{Input, TrainTask};
+use imgcalc_shared::training::Net;
 
 /// The same training on another input. A found augmentation was tried on only one format; where it is impossible, the spec's is used.
 pub(crate) fn on_input(build: &Build, task: &TrainTask, input: Input) -> TrainTask {
@@ -168,13 +28,13 @@ pub(crate) fn on_input(build: &Build, task: &TrainTask, input: Input) -> TrainTa
 
 impl Draft<'_> {
     /// The training of the recipe that is used, unless that is the spec's own.
-    pub(super) fn found_training(&self) -> Option<&TrainTask> {
+    pub(crate) fn found_training(&self) -> Option<&TrainTask> {
         let used = &self.findings.recipes.as_ref()?.used;
         self.training(&used.task).filter(|_| used.is_found())
     }
 
     /// The net of a confirmation.
-    pub(super) fn net(&self) -> Net {
+    pub(crate) fn net(&self) -> Net {
         self.found_training()
             .map_or(&self.build.net, |task| &task.net)
             .clone()

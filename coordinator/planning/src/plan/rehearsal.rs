@@ -1,8 +1,8 @@
 //! Runs a build on made-up results, to estimate its work before it starts.
 
 use super::prices::{area_of, decoding};
-use super::{Ended, Plan, Planned, Prices, Readiness, Results, Stage, plan};
-use crate::bucket::Choice;
+use super::stage::Position;
+use super::{Ended, Plan, Planned, Prices, Readiness, Results, plan};
 use crate::build::{Build, BuildId};
 use crate::search::MachineTime;
 use imgcalc_shared::dataset::ObjectRef;
@@ -12,14 +12,8 @@ use imgcalc_shared::profile::{InferenceTime, Timing};
 use imgcalc_shared::task::{FinalistTimes, Guess, Input, Outcome, Start, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Assumed number of trials in a search whose budget is in hours, since the real number is not known in
-/// advance.
-pub const TRIALS_GUESSED: u32 = 81;
-
 /// Maximum number of formats whose trainings are rehearsed. Choosing them takes a time that grows with its square.
-const TRAININGS_MAX: usize = 10_000;
-/// Maximum product of the rounds and the formats for which buckets are chosen one by one. Each round plans all formats.
-const ROUND_FORMATS_MAX: usize = 250_000;
+pub(crate) const TRAININGS_MAX: usize = 10_000;
 
 /// The outcome of [`rehearse`].
 #[derive(Clone, Debug, PartialEq)]
@@ -49,7 +43,7 @@ pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unr
     rehearse_at(build, &Prices::default(), stop)
 }
 
-/// Like [`rehearse`]. A joint search divides its budget by these prices.
+/// Like [`rehearse`]. A method that divides its budget does so by these prices.
 pub fn rehearse_at(
     build: &Build,
     prices: &Prices,
@@ -65,7 +59,10 @@ pub fn rehearse_at(
         // Made-up results do not depend on their parents, so all links of a round can end at once.
         let is_due = |planned: &&Planned| match planned.status {
             Readiness::Ready => true,
-            Readiness::Blocked => matches!(planned.stage, Stage::Chain | Stage::Compared),
+            Readiness::Blocked => matches!(
+                planned.stage.facts().position,
+                Position::InRounds | Position::BesideRounds
+            ),
             Readiness::Done | Readiness::Quarantined => false,
         };
         let mut due: Vec<Planned> = plan.tasks.iter().filter(is_due).cloned().collect();
@@ -78,7 +75,7 @@ pub fn rehearse_at(
                 if results.contains_key(&planned.id) {
                     continue;
                 }
-                if build.joint.is_some() {
+                if build.facts().divides_budget {
                     let (outcome, seconds) = prices.run(&build, &planned.task);
                     end(&mut results, planned.id, outcome, Some(took(&id, 0.0, seconds)));
                 } else {
@@ -86,45 +83,55 @@ pub fn rehearse_at(
                 }
             }
             due = plan
-                .trials
+                .resumable
                 .as_mut()
-                .map_or(Vec::new(), |trials| trials.resume(&results));
+                .map_or(Vec::new(), |search| search.resume(&results));
         }
     }
 }
 
 /// The build as it is rehearsed, the results that it starts with, and [`Rehearsal::is_simplified`].
-pub(super) fn prepare(build: &Build) -> Result<(Build, BTreeMap<TaskId, Ended>, bool), Unrehearsed> {
-    let mut build = without_limits(build);
-    if let Some(search) = &mut build.search_nets {
-        search.time = None;
-    }
-    if let Some(search) = &mut build.search_hyper {
-        let budget = &mut search.search.budget;
-        if budget.is_in_hours() {
-            budget.trainings = Some(TRIALS_GUESSED);
-        }
-    }
-    let is_simplified = simplify(&mut build)?;
-    let results = first_results(&build);
-    Ok((build, results, is_simplified))
+pub(crate) fn prepare(build: &Build) -> Result<(Build, BTreeMap<TaskId, Ended>, bool), Unrehearsed> {
+    let mut rehearsed = without_limits(build).adapted(DryRun::Rehearsal);
+    let is_simplified = build.method().costs().simplify(&mut rehearsed)?;
+    let results = first_results(&rehearsed);
+    Ok((rehearsed, results, is_simplified))
 }
 
 /// The build without the limits of time and bytes for which a made-up profile could refuse it.
-pub(super) fn without_limits(build: &Build) -> Build {
-    let mut build = Build {
+pub(crate) fn without_limits(build: &Build) -> Build {
+    let build = Build {
         times: Vec::new(),
         spaces: Vec::new(),
         ..build.clone()
     };
-    if let Some(search) = &mut build.search_hyper {
-        search.time = None;
+    build.adapted(DryRun::WithoutLimits)
+}
+
+/// The steps in which a build is adapted to made-up results.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum DryRun {
+    /// Made-up times must not refuse it.
+    WithoutLimits,
+    /// It must also run to its end without any real time.
+    Rehearsal,
+    /// It runs on as many workers as it is planned for.
+    OnPool,
+    /// It runs several times, so its decisions must be quick.
+    Repeated,
+}
+
+impl Build {
+    pub(super) fn adapted(&self, run: DryRun) -> Build {
+        let mut adapted = self.clone();
+        self.methods()
+            .for_each(|method| method.costs().adapt(&mut adapted, run));
+        adapted
     }
-    build
 }
 
 /// The training whose weights a build starts from, if any. Submission checks whether the ledger has it.
-pub(super) fn first_results(build: &Build) -> BTreeMap<TaskId, Ended> {
+pub(crate) fn first_results(build: &Build) -> BTreeMap<TaskId, Ended> {
     let mut results = BTreeMap::new();
     if let Start::Weights(task) = build.start {
         let training = super::training(build, Input::Pixels, None, None);
@@ -133,7 +140,7 @@ pub(super) fn first_results(build: &Build) -> BTreeMap<TaskId, Ended> {
     results
 }
 
-pub(super) fn end(
+pub(crate) fn end(
     results: &mut BTreeMap<TaskId, Ended>,
     task: TaskId,
     outcome: Outcome,
@@ -148,31 +155,9 @@ pub(super) fn end(
 }
 
 /// One attempt, with its start and its length in seconds.
-pub(super) fn took(build: &BuildId, start: f64, seconds: f64) -> (BuildId, MachineTime) {
+pub(crate) fn took(build: &BuildId, start: f64, seconds: f64) -> (BuildId, MachineTime) {
     let spans = vec![((1e3 * start) as u64, (1e3 * (start + seconds)) as u64)];
     (build.clone(), MachineTime { spans })
-}
-
-/// Spaces the sampled buckets evenly if choosing them one by one would take too long. Returns whether it did.
-fn simplify(build: &mut Build) -> Result<bool, Unrehearsed> {
-    let only_embeds = build.embedding.as_ref().is_some_and(|search| !search.with_chain);
-    if build.design.is_some() || only_embeds || build.sensitivity.is_some() {
-        return Ok(false);
-    }
-    let formats = build.space.split(build.size).0.len();
-    let rounds = usize::from(build.buckets_sampled).min(formats);
-    let per_bucket = formats
-        .div_ceil(build.buckets.into())
-        .min(build.formats_per_bucket.into());
-    let trainings = (rounds * per_bucket).min(formats);
-    if trainings > TRAININGS_MAX {
-        return Err(Unrehearsed::Trainings(trainings));
-    }
-    let is_long = build.choice == Choice::Bend && rounds * formats > ROUND_FORMATS_MAX;
-    if is_long {
-        build.choice = Choice::Uniform;
-    }
-    Ok(is_long)
 }
 
 /// Number of tasks that could run if those in `ending` had finished with made-up results. The build could then use that many
@@ -193,20 +178,20 @@ pub fn ready_after(
 }
 
 /// The real results so far, plus made-up ones.
-pub(super) struct Ahead<'a> {
+pub(crate) struct Ahead<'a> {
     results: &'a dyn Results,
     ended: BTreeMap<TaskId, Ended>,
 }
 
 impl<'a> Ahead<'a> {
-    pub(super) fn of(results: &'a dyn Results) -> Self {
+    pub(crate) fn of(results: &'a dyn Results) -> Self {
         Ahead {
             results,
             ended: BTreeMap::new(),
         }
     }
 
-    pub(super) fn end(&mut self, task: TaskId, outcome: Outcome, took: Option<(BuildId, MachineTime)>) {
+    pub(crate) fn end(&mut self, task: TaskId, outcome: Outcome, took: Option<(BuildId, MachineTime)>) {
         let ended = Ended {
             // After all real results.
             order: u64::MAX / 2 + self.ended.len() as u64,
@@ -269,7 +254,7 @@ impl Prices {
     }
 }
 
-pub(super) fn guess(build: &Build, task: &Task) -> Outcome {
+pub(crate) fn guess(build: &Build, task: &Task) -> Outcome {
     let cost = task.cost(build.size);
     task.guess(&Guess {
         accuracy: cost / (1.0 + cost),
@@ -286,7 +271,8 @@ pub(super) fn guess(build: &Build, task: &Task) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::testing;
+    use crate::bucket::Choice;
+    use crate::plan::{Stage, testing};
     use std::cell::Cell;
 
     #[test]

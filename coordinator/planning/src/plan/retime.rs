@@ -3,11 +3,10 @@
 use super::draft::Draft;
 use super::{Planned, Stage, profile};
 use crate::build::plain_class;
-use crate::explore::{Findings, NetStatus};
-use imgcalc_shared::profile::InferenceTime;
+use crate::findings::Findings;
+use imgcalc_shared::profile::ExecuteProfile;
 use imgcalc_shared::task::Outcome;
 use imgcalc_shared::training::{InputShape, Net};
-use std::collections::BTreeMap;
 
 impl Planned {
     /// The hardware class of the workers that may run it. Only timings have one.
@@ -16,8 +15,49 @@ impl Planned {
     }
 }
 
+pub(crate) struct Retiming<'d, 'a> {
+    pub(crate) draft: &'d mut Draft<'a>,
+    class: &'a str,
+    /// The new times so far.
+    pub(crate) fresh: Findings,
+    has_ended: bool,
+    /// Whether every net has a new time.
+    is_whole: bool,
+}
+
+impl Retiming<'_, '_> {
+    /// Times a net again. Returns its profile once that is known.
+    pub(crate) fn execute(&mut self, net: &Net, shape: InputShape) -> Option<ExecuteProfile> {
+        let task = profile::execute(self.draft.build, net, shape, self.class);
+        let wanted = self.draft.want(task, Stage::Profile);
+        self.has_ended &= wanted.has_ended();
+        let Some(Outcome::ProfileExecute(profile)) = wanted.outcome else {
+            self.is_whole = false;
+            return None;
+        };
+        Some(*profile)
+    }
+
+    /// Repeats the profile, also with a found net.
+    fn profile(&mut self) {
+        for task in profile::inference_tasks(self.draft, self.class) {
+            let wanted = self.draft.want(task.clone(), Stage::Profile);
+            self.has_ended &= wanted.has_ended();
+            if let Some(outcome) = wanted.outcome {
+                profile::record(outcome, &task, &mut self.fresh);
+            }
+        }
+        let found_net = self.draft.net();
+        for shape in Vec::from_iter(self.draft.findings.execute_found.keys().copied()) {
+            if let Some(profile) = self.execute(&found_net, shape) {
+                self.fresh.execute_found.insert(shape, profile);
+            }
+        }
+    }
+}
+
 /// The earlier times stay in the findings until all of them can be replaced.
-pub(super) fn plan(draft: &mut Draft) {
+pub(crate) fn plan(draft: &mut Draft) {
     let build = draft.build;
     let class = build.class();
     if !build.is_retimed()
@@ -29,52 +69,23 @@ pub(super) fn plan(draft: &mut Draft) {
     {
         return;
     }
-    let mut fresh = Findings::default();
-    let mut has_ended = true;
-    for task in profile::inference_tasks(draft, class) {
-        let wanted = draft.want(task.clone(), Stage::Profile);
-        has_ended &= wanted.has_ended();
-        if let Some(outcome) = wanted.outcome {
-            profile::record(outcome, &task, &mut fresh);
-        }
-    }
-
-    let found_net = draft.net();
-    let found_shapes = Vec::from_iter(draft.findings.execute_found.keys().copied());
-    let mut search = draft.findings.nets.clone();
-    let mut is_whole = true;
-    let mut execute = |net: &Net, shape: InputShape| {
-        let wanted = draft.want(profile::execute(build, net, shape, class), Stage::Profile);
-        has_ended &= wanted.has_ended();
-        let Some(Outcome::ProfileExecute(profile)) = wanted.outcome else {
-            is_whole = false;
-            return None;
-        };
-        Some(*profile)
+    let mut retiming = Retiming {
+        draft,
+        class,
+        fresh: Findings::default(),
+        has_ended: true,
+        is_whole: true,
     };
-    let of_found_net: BTreeMap<_, _> = found_shapes
-        .into_iter()
-        .filter_map(|shape| Some((shape, execute(&found_net, shape)?)))
-        .collect();
-    // A joint search times its nets as packages, and only its finalists are timed again.
-    if let Some(search) = search.as_mut().filter(|_| build.joint.is_none()) {
-        let access = fresh.access.get(&search.format);
-        for candidate in search
-            .candidates
-            .iter_mut()
-            .filter(|candidate| candidate.time_us.is_some())
-        {
-            if let Some((net, access)) = execute(&candidate.net, build.shape(search.format)).zip(access) {
-                candidate.time_us = Some(InferenceTime::median(&access.batch, &net.batch).total_us());
-                candidate.doubtful = InferenceTime::is_doubtful(&access.batch, &net.batch);
-            }
-        }
-        search.time_us = search
-            .time
-            .and_then(|time| time.us(&fresh.references(build)))
-            .or(search.time_us);
-        search.fit = search.measured.saturating_sub(search.count(NetStatus::TooSlow));
+    retiming.profile();
+    for method in build.methods() {
+        method.requests().retime(&mut retiming);
     }
+    let Retiming {
+        fresh,
+        has_ended,
+        mut is_whole,
+        ..
+    } = retiming;
     if !has_ended {
         return;
     }
@@ -100,6 +111,6 @@ pub(super) fn plan(draft: &mut Draft) {
     findings.execute = fresh.execute;
     findings.files = fresh.files;
     findings.unpacked_read_us = fresh.unpacked_read_us;
-    findings.execute_found = of_found_net;
-    findings.nets = search;
+    findings.execute_found = fresh.execute_found;
+    findings.own.replace_with(fresh.own);
 }

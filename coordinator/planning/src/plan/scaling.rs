@@ -1,14 +1,13 @@
 //! What more workers gain: a build runs in virtual time, on workers that each have a machine and are there from the start.
 
+use super::rehearsal::{DryRun, Unrehearsed, end, prepare, took};
 use std::collections::BTreeSet;
 
 use imgcalc_shared::task::{Outcome, Task};
 use serde::Serialize;
 
-use super::rehearsal::{Unrehearsed, end, prepare, took};
-use super::{Planned, Prices, Stage, Trials, plan};
+use super::{Planned, Prices, plan};
 use crate::build::{Build, Width};
-use crate::search::Algorithm;
 
 /// Workers are useful until a build takes at most this multiple of its longest sequence.
 const NEARLY: f64 = 1.1;
@@ -74,7 +73,7 @@ struct Running {
 impl Scaling {
     /// Speed-ups are against the plan for one worker, so work that only a wide plan does is no gain.
     pub fn of(build: &Build, prices: &Prices, stop: &dyn Fn() -> bool) -> Result<Scaling, Unrehearsed> {
-        let build = &with_random_trials(build);
+        let build = &build.adapted(DryRun::Repeated);
         let run = |task: &Task| prices.run(build, task);
         let epoch = prices.epoch(build);
         let unlimited = |width| Timeline::of(&build.clone().on_workers(width), usize::MAX, &run, stop);
@@ -102,17 +101,6 @@ impl Scaling {
     }
 }
 
-/// Fitting a Gaussian process for each trial would take most of a simulation's time. Random points are promoted by the same rule.
-fn with_random_trials(build: &Build) -> Build {
-    let mut build = build.clone();
-    if let Some(trials) = &mut build.search_hyper
-        && let Algorithm::Bayes { eta } = trials.search.algorithm
-    {
-        trials.search.algorithm = Algorithm::Asha { eta };
-    }
-    build
-}
-
 impl Timeline {
     /// Runs a build on so many workers, the longest path first. `run` gives the outcome and the seconds of a task.
     pub fn of(
@@ -131,22 +119,19 @@ impl Timeline {
         run: &dyn Fn(&Task) -> (Outcome, f64),
         stop: &dyn Fn() -> bool,
     ) -> Result<Timeline, Unrehearsed> {
-        let width = build.workers() as u16;
-        let (mut build, mut results, _) = prepare(build)?;
-        // The leader does this while workers are idle.
-        if let Some(search) = build.search_hyper.as_mut().filter(|search| search.widens) {
-            search.parallel = search.parallel.max(width);
-        }
-        // Otherwise, only the last result of a round of nets leads to new tasks.
-        let nets_count_hours = build
-            .net_search()
-            .is_some_and(|search| search.budget.wall_hours.or(search.budget.gpu_hours).is_some());
+        let (build, mut results, _) = prepare(build)?;
+        let build = build.adapted(DryRun::OnPool);
+        let in_rounds = Vec::from_iter(
+            build
+                .methods()
+                .filter_map(|method| method.facts(&build).stage_in_rounds),
+        );
         let id = build.id();
         let mut timeline = Timeline::default();
         let mut waiting: Vec<Planned> = Vec::new();
         let mut running: Vec<Running> = Vec::new();
         let mut started = BTreeSet::new();
-        let mut trials: Option<Trials> = None;
+        let mut resumable = None;
         let mut is_stale = true;
         let mut now = 0.0;
         while !stop() {
@@ -159,7 +144,7 @@ impl Timeline {
                     .retain(|planned| !planned.has_ended() && !started.contains(&planned.id));
                 waiting = next.tasks;
                 waiting.sort_by(|a, b| b.path.total_cmp(&a.path));
-                trials = next.trials;
+                resumable = next.resumable;
                 is_stale = false;
             }
             let ready = waiting.extract_if(.., |planned| is_ready(planned));
@@ -189,8 +174,8 @@ impl Timeline {
             for one in running.extract_if(.., |one| one.until <= now) {
                 timeline.in_sequence = timeline.in_sequence.max(one.depth);
                 is_stale |= one.planned.decides
-                    && one.planned.stage != Stage::Trials
-                    && (one.planned.stage != Stage::Nets || nets_count_hours);
+                    && !one.planned.stage.is_resumed()
+                    && !in_rounds.contains(&one.planned.stage);
                 stages.insert(one.planned.stage);
                 end(
                     &mut results,
@@ -199,7 +184,7 @@ impl Timeline {
                     Some(took(&id, one.since, now - one.since)),
                 );
             }
-            let legs = trials.iter_mut().flat_map(|trials| trials.resume(&results));
+            let legs = resumable.iter_mut().flat_map(|search| search.resume(&results));
             waiting.extend(legs.filter(|planned| !started.contains(&planned.id)));
             let open = running.iter().map(|one| &one.planned).chain(&waiting);
             is_stale |= !stages.is_subset(&open.map(|planned| planned.stage).collect());

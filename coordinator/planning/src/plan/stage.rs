@@ -29,20 +29,89 @@ pub enum Stage {
     Job,
 }
 
+/// How the common planning code treats a stage.
+pub(super) struct StageFacts {
+    decides: bool,
+    is_resumed: bool,
+    pub(super) cut: Cut,
+    pub(super) position: Position,
+    /// What the user loses if the budget cuts it short. For a confirmation, the method says that.
+    pub(super) words: Option<&'static str>,
+}
+
+/// Which cutoff leaves the tasks of a stage out.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Cut {
+    Never,
+    /// That of the searches, except for the build's first such task. Without it, nothing is known about any format.
+    SearchesAfterFirst,
+    Searches,
+    /// That of the searches, but a later result still counts. Nothing depends on it, and the confirmation may train the same net.
+    SearchesUnlessEnded,
+    Choices,
+}
+
+/// Where the tasks of a stage stand, relative to the rounds of a search among formats.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Position {
+    BeforeRounds,
+    InRounds,
+    /// They repeat the rounds for comparison, and the answer does not depend on them.
+    BesideRounds,
+    Elsewhere,
+}
+
 impl Stage {
     /// Whether any individual result in this stage can change the plan. In the other stages, only the last
     /// result of a round can.
     pub fn decides(self) -> bool {
+        self.facts().decides
+    }
+
+    /// Whether its results go to the plan's [`super::Resumable`] search, instead of causing a new plan.
+    pub fn is_resumed(self) -> bool {
+        self.facts().is_resumed
+    }
+
+    pub(super) fn facts(self) -> StageFacts {
+        let plain = |cut, position, words| StageFacts {
+            decides: false,
+            is_resumed: false,
+            cut,
+            position,
+            words,
+        };
+        let deciding = |cut, words| StageFacts {
+            decides: true,
+            ..plain(cut, Position::Elsewhere, words)
+        };
+        let formats = Some("the search over formats");
         match self {
-            Stage::Design | Stage::Nets | Stage::Trials | Stage::Confirm => true,
-            Stage::Profile
-            | Stage::Embedding
-            | Stage::Columns
-            | Stage::Chain
-            | Stage::Compared
-            | Stage::Baseline
-            | Stage::Final
-            | Stage::Job => false,
+            Stage::Profile | Stage::Columns => plain(Cut::Never, Position::BeforeRounds, None),
+            Stage::Embedding => plain(
+                Cut::SearchesAfterFirst,
+                Position::BeforeRounds,
+                Some("the embedding"),
+            ),
+            Stage::Design => deciding(Cut::Searches, formats),
+            Stage::Chain => plain(Cut::SearchesAfterFirst, Position::InRounds, formats),
+            Stage::Nets => deciding(Cut::Searches, Some("the search over nets")),
+            Stage::Trials => StageFacts {
+                is_resumed: true,
+                ..deciding(Cut::Searches, Some("the search over hyper-parameters"))
+            },
+            Stage::Compared => plain(
+                Cut::Searches,
+                Position::BesideRounds,
+                Some("the compared strategies"),
+            ),
+            Stage::Baseline => plain(
+                Cut::SearchesUnlessEnded,
+                Position::Elsewhere,
+                Some("the baselines"),
+            ),
+            Stage::Confirm => deciding(Cut::Choices, None),
+            Stage::Final | Stage::Job => plain(Cut::Never, Position::Elsewhere, None),
         }
     }
 }

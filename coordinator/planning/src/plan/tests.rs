@@ -77,8 +77,8 @@ fn a_build_runs_to_its_end_and_predicts_every_feasible_format() {
     let build = build();
     let (done, results) = run(&build, |_| 0, |_| false);
     assert!(done.complete && done.refused.is_none());
-    assert_eq!(done.findings.chain.len(), 14);
-    assert_eq!(done.chain_expected, 15);
+    assert_eq!(done.findings.chain().links.len(), 14);
+    assert_eq!(done.chain_expected(), 15);
     let answer = done.answer(&build);
     assert_eq!(answer.candidates.len(), 96);
     assert!(
@@ -155,7 +155,7 @@ fn baselines_share_trainings_and_a_net_that_reads_coefficients_has_its_own() {
 #[test]
 fn the_expected_number_of_trainings_is_known_from_the_start() {
     let nothing = plan(&build(), &BTreeMap::new());
-    assert_eq!(nothing.chain_expected, 15);
+    assert_eq!(nothing.chain_expected(), 15);
     assert!(!nothing.complete);
 }
 
@@ -187,8 +187,14 @@ fn from_scratch_every_format_is_a_root_and_waits_for_nothing() {
         ..build()
     };
     let (done, _) = run(&build, |_| 0, |_| false);
-    assert_eq!(done.findings.chain.len(), 96);
-    assert!(done.findings.chain.iter().all(|link| link.link.parent.is_none()));
+    assert_eq!(done.findings.chain().links.len(), 96);
+    assert!(
+        done.findings
+            .chain()
+            .links
+            .iter()
+            .all(|link| link.link.parent.is_none())
+    );
 }
 
 #[test]
@@ -217,9 +223,13 @@ fn segments_shorten_the_sequence_but_keep_the_number_of_trainings() {
         let build = in_segments(segments);
         let (done, _) = run(&build, |_| 0, |_| false);
         assert!(done.complete);
-        assert_eq!(done.findings.chain.len(), 15);
+        assert_eq!(done.findings.chain().links.len(), 15);
         let scratch = |link: &&TrainedLink| link.link.parent.is_none();
-        assert_eq!(done.findings.chain.iter().filter(scratch).count(), 1, "one root");
+        assert_eq!(
+            done.findings.chain().links.iter().filter(scratch).count(),
+            1,
+            "one root"
+        );
         done.critical_path(&build)
     };
     // Five buckets of three formats: the first round has two buckets, the others one.

@@ -2,8 +2,10 @@
 
 use crate::confirm::field::{Field, ordinary_files};
 use crate::confirm::search::{Searched, search};
+use crate::methods::design;
+use crate::plan::confirm::Confirming;
 use crate::plan::confirm::fields::HOPELESS;
-use crate::plan::confirm::{Confirming, Pending};
+use crate::plan::pending::Pending;
 use imgcalc_shared::task::Storage;
 
 /// Number of images on which all ordinary files are measured, to put them in order.
@@ -20,7 +22,7 @@ impl Confirming<'_, '_> {
             HOPELESS
         };
         let field = Field::ladder(
-            self.estimated_formats()?,
+            self.draft.build.method().candidates().formats(self)?,
             self.ranking(),
             self.request.lose + slack,
         );
@@ -34,7 +36,7 @@ impl Confirming<'_, '_> {
         let build = self.draft.build;
         let field = if build.design.is_some() {
             let reference = Storage::Files(build.reference());
-            let scored = self.scored(|name| name.format().is_none() && name != reference)?;
+            let scored = design::method::scored(self, |name| name.format().is_none() && name != reference)?;
             Field::ladder(scored, self.ranking(), self.request.lose + HOPELESS_SCORED)
         } else {
             self.measured_files(ordinary_files(), ORDERING_IMAGES)?

@@ -17,7 +17,7 @@ use crate::methods::students::search::{
     Finalists, TIMED, choose_format, export, images_for_choosing, may_convert, speedup, test, try_students,
     with_lasts,
 };
-use crate::plan::confirm::{Pending, both};
+use crate::plan::pending::{Pending, both};
 
 /// Version 0.4.0. Every variant of the model sees all images for choosing, and all finalists are tested.
 pub(crate) fn plan_in_rounds<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<(), Pending> {
@@ -86,7 +86,7 @@ pub(crate) fn plan(runner: &mut Runner, faster: &Faster) -> Result<(), Pending> 
     for (shown, trial) in found.students.iter_mut().zip(trials) {
         shown.learning_rate = trial.student.learning_rate;
     }
-    runner.confirming.draft.findings.faster = Some(found);
+    runner.confirming.draft.findings.own.set(found);
     Ok(())
 }
 

@@ -11,6 +11,7 @@ const WORKERS_MAX: u16 = 1024;
 const SEGMENTS_MAX: u16 = WORKERS_MAX;
 
 pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
+    super::method::check(spec)?;
     ensure(is_name(&spec.name), "name", &spec.name, NAME_RULE)?;
     ensure(is_name(&spec.dataset), "dataset", &spec.dataset, NAME_RULE)?;
     let allowed = "use a URL like file:///data or s3://bucket/prefix, or a path";

@@ -250,6 +250,7 @@ impl Spec {
             search_nets: self.search_nets_of(&feasible)?,
             search_hyper: self.search_hyper_of(&feasible)?,
             joint: self.search.joint,
+            method: self.method_settings.clone(),
             batch,
             hardware: hardware.clone(),
             baselines,

@@ -27,6 +27,7 @@ pub(super) fn read(text: &str) -> Result<Spec, SpecError> {
     let mut value = written.clone();
     aliases::rename_times(&mut value)?;
     let qualities = aliases::take_qualities(&mut value)?;
+    let method_settings = super::method::take_settings(&mut value).map_err(refused)?;
     // Errors from the text show the line, but only reading a value notices a list that is longer than its field allows.
     if value == written {
         toml::from_str::<Spec>(text).map_err(refused)?;
@@ -35,6 +36,7 @@ pub(super) fn read(text: &str) -> Result<Spec, SpecError> {
     let mut spec: Spec = value.try_into().map_err(refused)?;
     spec.overrides = overrides.flatten();
     spec.profile.earlier_qualities = qualities;
+    spec.method_settings = method_settings;
     Ok(spec)
 }
 

@@ -1,13 +1,13 @@
 use super::Agenda;
 use crate::simulation::dice::Dice;
 use imgcalc_planning::build::{Amendment, Build};
-use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::methods::chain::Strategy;
+use imgcalc_planning::methods::sensitivity::Design;
 use imgcalc_planning::plan::testing::{
     after_a_minute, build, embedding, outcome, over_nets, searching, sensitivity,
 };
 use imgcalc_planning::plan::{Ended, Readiness, plan};
 use imgcalc_planning::search::{Algorithm, Budget, NetAlgorithm, NetScore};
-use imgcalc_planning::sensitivity::Design;
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -4,8 +4,8 @@ use super::choice::Choice;
 use super::plot::{Area, Axis, Mark, Plot, chart, section};
 use super::scale::Scale;
 use super::text::{bytes, escape, number, percent, trimmed};
-use imgcalc_planning::design::{DesignFacts, Estimate, Series};
 use imgcalc_planning::explore::{Answer, Query};
+use imgcalc_planning::methods::design::{DesignFacts, Estimate, Series};
 use imgcalc_shared::format::{Format, Positions, Size};
 use imgcalc_shared::task::Storage;
 

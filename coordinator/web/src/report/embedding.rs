@@ -4,8 +4,8 @@ use super::plot::{Area, Mark, Plot, Side, figure};
 use super::scale::Scale;
 use super::tables::status;
 use super::text::{percent, time};
-use imgcalc_planning::embedding::Step;
 use imgcalc_planning::explore::{Answer, Candidate};
+use imgcalc_planning::methods::embedding::Step;
 use imgcalc_shared::format::Format;
 use std::collections::BTreeMap;
 

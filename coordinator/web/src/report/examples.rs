@@ -23,7 +23,7 @@ pub(super) fn of(
             link.trained.accuracy,
         )
     };
-    let links = findings.chain.iter().map(|link| (rank(link), link));
+    let links = findings.chain().links.iter().map(|link| (rank(link), link));
     let best = links.max_by(|(a, _), (b, _)| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
     let format = best.map(|(_, TrainedLink { link, trained, .. })| {
         (link.format.to_string(), Stored::Format(link.format), trained)

@@ -4,12 +4,12 @@ mod nets;
 
 use super::ReportFacts;
 use imgcalc_planning::build::BuildId;
-use imgcalc_planning::chain::Strategy;
-use imgcalc_planning::embedding::{EmbeddingFacts, Step};
 use imgcalc_planning::explore::{
     Answer, Baseline, BestTrial, BucketFacts, BytesRead, Candidate, ChainLink, Scored, SearchFacts,
     StrategyFacts, StrategyTraining, TrainingBytes, TrialFacts, TrialStatus,
 };
+use imgcalc_planning::methods::chain::Strategy;
+use imgcalc_planning::methods::embedding::{EmbeddingFacts, Step};
 use imgcalc_planning::search::{Algorithm, Budget, Domain, Epochs, Parameters, TrialId, Value};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Sampling, Size};

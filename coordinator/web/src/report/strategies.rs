@@ -5,8 +5,8 @@ use super::plot::{Area, Axis, Mark, Plot, figure as section};
 use super::scale::Scale;
 use super::tables;
 use super::text::{count, duration, number, percent};
-use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
+use imgcalc_planning::methods::chain::Strategy;
 use imgcalc_shared::format::Format;
 use std::collections::{BTreeMap, BTreeSet};
 

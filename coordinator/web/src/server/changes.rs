@@ -141,7 +141,7 @@ async fn refine(
     let choice = ChoiceArgs {
         bucket,
         // Once the previous refinement is complete, the next one trains further formats.
-        formats: seen.plan.chain_complete.then_some(Formats::More),
+        formats: seen.plan.chain_complete().then_some(Formats::More),
         ..ChoiceArgs::default()
     };
     let (bucket, formats) = refinement(&seen.view, &choice)?;

@@ -38,7 +38,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 fn of_net(view: &BuildView, plan: &Plan, net: usize) -> anyhow::Result<(Value, String)> {
-    let nets = plan.findings.nets.as_ref();
+    let nets = plan.findings.nets();
     let nets = nets.with_context(|| match view.build.search_nets {
         Some(_) => not_started(view, "nets"),
         None => format!(
@@ -82,9 +82,9 @@ fn of_trial(found: &SearchFound, trial: TrialId) -> anyhow::Result<(Value, Strin
 /// Explains all searches of the build.
 fn of_all(view: &BuildView, plan: &Plan) -> anyhow::Result<(Value, String)> {
     let findings = &plan.findings;
-    let (embedding, nets) = (findings.embedding.as_ref(), findings.nets.as_ref());
+    let (embedding, nets) = (findings.embedding(), findings.nets());
     let analysis = findings.sensitivity(&view.build);
-    let chapters: Vec<_> = match &findings.hyper {
+    let chapters: Vec<_> = match findings.hyper() {
         Some(found) => (1..).zip(&found.unfolded.story).collect(),
         None if embedding.is_none() && nets.is_none() && analysis.is_none() => {
             hyper_search(view, plan).map(|_| Vec::new())?
@@ -95,7 +95,7 @@ fn of_all(view: &BuildView, plan: &Plan) -> anyhow::Result<(Value, String)> {
         "embedding": embedding,
         "sensitivity": analysis,
         "nets": nets,
-        "search": findings.hyper.as_ref().map(SearchFound::facts_without_trials),
+        "search": findings.hyper().map(SearchFound::facts_without_trials),
         "story": chapters_value(&chapters),
     });
     let text = output::sections([
@@ -103,8 +103,7 @@ fn of_all(view: &BuildView, plan: &Plan) -> anyhow::Result<(Value, String)> {
         analysis.as_ref().map_or(String::new(), sensitivity::text),
         nets.map_or(String::new(), |facts| net_search::stories(facts).join("\n")),
         findings
-            .hyper
-            .as_ref()
+            .hyper()
             .map_or(String::new(), |found| trials::search_words(&found.facts)),
         story(&chapters),
     ]);
@@ -114,16 +113,16 @@ fn of_all(view: &BuildView, plan: &Plan) -> anyhow::Result<(Value, String)> {
 /// The search over hyper-parameters, or an error that says why there is none.
 fn hyper_search<'a>(view: &BuildView, plan: &'a Plan) -> anyhow::Result<&'a SearchFound> {
     let id = &view.id;
-    if let Some(found) = &plan.findings.hyper {
+    if let Some(found) = plan.findings.hyper() {
         return Ok(found);
     }
     match (&view.build.search_hyper, &view.build.search_nets) {
         (Some(_), _) => bail!(not_started(view, "hyper-parameters")),
-        (None, Some(_)) if plan.findings.nets.is_some() => {
+        (None, Some(_)) if plan.findings.nets().is_some() => {
             bail!("{id} has no trials, only nets; use `imgcalc explain {id} --net N`")
         }
         (None, Some(_)) => bail!(not_started(view, "nets")),
-        (None, None) if plan.findings.embedding.is_some() || view.build.sensitivity.is_some() => {
+        (None, None) if plan.findings.embedding().is_some() || view.build.sensitivity.is_some() => {
             bail!("{id} has no trials; use `imgcalc explain {id}` without a number")
         }
         (None, None) => bail!(

@@ -11,8 +11,8 @@ use imgcalc_client::limits::{LimitArgs, why_none_fits};
 use imgcalc_client::table::costs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
-use imgcalc_planning::confirm::model::{Effect, ModelFindings, SCREENED_IMAGES};
 use imgcalc_planning::explore::{Answer, BucketFacts, Candidate, Query};
+use imgcalc_planning::methods::model::{Effect, ModelFindings, SCREENED_IMAGES};
 use imgcalc_program::{note, printable};
 
 /// Number of formats in a table, unless the user asks for another.

@@ -140,7 +140,7 @@ fn chain(view: &BuildView, plan: &Plan, measure: &str) -> String {
         return String::new();
     }
     let has_top5 = imgcalc_client::candidate::shows_top5(&view.build);
-    let trained = plan.findings.chain.iter().map(|link| {
+    let trained = plan.findings.chain().links.iter().map(|link| {
         let parent = link.link.parent;
         let parent = parent.map_or(start_words(view.build.start), |parent| parent.to_string());
         let cells = [

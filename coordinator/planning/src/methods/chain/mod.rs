@@ -28,11 +28,15 @@
 pub mod control;
 #[cfg(test)]
 pub(super) mod examples;
+pub(crate) mod findings;
+pub(crate) mod forecast;
 pub mod levels;
+pub(crate) mod method;
 pub(crate) mod rounds;
 pub mod sampling;
 pub(crate) mod strategies;
 
+pub use findings::ChainFindings;
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;

@@ -2,9 +2,7 @@
 //!
 //! A round is chosen only when every training of the earlier rounds has finished, so the trainings of a build
 //! do not depend on the order in which workers finish. Strategies that are compared with the chain train the
-//! formats of each round too, but do not influence the choice. With the search by embedding there is a single
-//! round with the formats of the walk; if the embedding runs beside the chain, that round follows the chain's own.
-//! A sensitivity analysis has a single round too, and a design has none.
+//! formats of each round too, but do not influence the choice. Other methods use these rounds for the formats that they choose.
 //!
 //! Refinements requested after submission are separate rounds at the end, in the order of the requests, so no
 //! earlier training depends on them. Only the build's own strategy trains them.
@@ -16,35 +14,29 @@ use crate::methods::chain::control::Control;
 use crate::methods::chain::levels::extend_by_levels;
 use crate::methods::chain::sampling::{near_bend, spine};
 use crate::methods::chain::{Link, Strategy, extend};
-use crate::methods::embedding::plan::Walked;
-use crate::methods::embedding::{EmbeddingSearch, plan as embedding};
 use crate::plan::draft::Draft;
-use crate::plan::{Readiness, Stage, training};
+use crate::plan::pending::{Pending, wait_until};
+use crate::plan::{Planned, Readiness, Stage, training};
 use imgcalc_shared::format::{Format, spread};
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Input, Outcome, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Progress of the chain.
-pub(crate) struct Chain {
+pub(crate) struct Rounds<'d, 'a> {
+    pub(crate) draft: &'d mut Draft<'a>,
+    pub(crate) buckets: &'d Buckets,
     /// Expected total number of trainings, including those still to be chosen.
     pub(crate) expected: usize,
-    /// Whether all rounds have finished.
-    pub(crate) complete: bool,
-    /// The same as `complete`, but without refinements. Searches that follow the chain wait for this.
-    pub(crate) sampled: bool,
     /// Expected number of rounds that are still to be chosen.
     pub(crate) rounds_left: usize,
-}
-
-struct Rounds<'d, 'a> {
-    draft: &'d mut Draft<'a>,
+    /// Whether something so far has not ended, so that later rounds cannot be chosen.
+    pub(crate) is_running: bool,
     /// The build's own strategy, then the strategies compared with it.
     tracks: Vec<Track>,
     /// Formats of all rounds so far, whether or not their training succeeded.
-    given: BTreeSet<Format>,
+    pub(crate) given: BTreeSet<Format>,
     /// Whether a control is still to be planned.
-    needs_control: bool,
+    pub(crate) needs_control: bool,
 }
 
 /// The trainings of one strategy.
@@ -58,55 +50,53 @@ struct Track {
     links: Vec<Link>,
 }
 
-/// Plans as many rounds as the results allow. Every profile must have finished.
-pub(crate) fn plan(draft: &mut Draft) -> Chain {
+/// Prepares the findings, before the profile. `expected` is the number of trainings, as far as the settings tell.
+pub(crate) fn begin(draft: &mut Draft, expected: usize) {
+    let build = draft.build;
+    let findings = draft.findings.chain_mut();
+    findings.expected = expected;
+    findings.is_running = true;
+    findings.compared = build
+        .compared
+        .iter()
+        .map(|&strategy| (strategy, Vec::new()))
+        .collect();
+    draft.path_ahead = super::forecast::whole_chain(build, draft.feasible);
+}
+
+/// Plans the rounds that `choose` asks for, and then the refinements. Every profile must have finished.
+pub(crate) fn plan(draft: &mut Draft, choose: impl FnOnce(&mut Rounds)) -> Result<(), Pending> {
     let build = draft.build;
     let timed = |&format: &Format| Some((format, draft.findings.time_us(build, format)?));
     let times: Vec<(Format, f64)> = draft.feasible.iter().filter_map(timed).collect();
     let buckets = Buckets::cut(&times, usize::from(build.buckets));
     let mut rounds = Rounds {
         draft,
+        buckets: &buckets,
+        expected: 0,
+        rounds_left: 0,
+        is_running: false,
         tracks: tracks(build),
         given: BTreeSet::new(),
-        needs_control: build.always_has_control(),
+        // Before version 0.5.0, only a long chain along the curve had one.
+        needs_control: build.search_rules() >= Release::V0_5 && build.strategy != Strategy::Scratch,
     };
-    let embedding_alone = build.embedding.as_ref().filter(|search| !search.with_chain);
-    let mut chain = match (&build.design, embedding_alone, &build.sensitivity) {
-        (Some(design), ..) => {
-            let complete = crate::methods::design::scoring::plan(rounds.draft, design);
-            Chain {
-                expected: 0,
-                complete,
-                sampled: complete,
-                rounds_left: 0,
-            }
-        }
-        (None, Some(search), _) => rounds.along_embedding(search, &buckets),
-        (None, None, Some(sensitivity)) => rounds.of_design(&sensitivity.formats, &buckets),
-        (None, None, None) if follows_curve(build, &buckets) => rounds.along_curve(&buckets),
-        (None, None, None) => rounds.sample(&buckets),
-    };
-    if chain.rounds_left == 0 || chain.complete {
-        rounds.add_control(&mut chain);
-    } else {
-        chain.expected += usize::from(rounds.needs_control && chain.expected > 1);
-    }
-    if let Some(search) = build.embedding.as_ref().filter(|search| search.with_chain) {
-        rounds.add_embedding(search, &buckets, &mut chain);
-    }
-    chain.sampled = chain.complete;
-    rounds.refine(&buckets, &mut chain);
-    draft.findings.buckets = Some(buckets);
-    chain
-}
-
-impl Build {
-    /// Whether any link that inherits weights calls for a control. Before version 0.5.0, only a long chain along the curve had one.
-    fn always_has_control(&self) -> bool {
-        self.search_rules() >= Release::V0_5
-            && self.strategy != Strategy::Scratch
-            && self.sensitivity.is_none()
-    }
+    choose(&mut rounds);
+    let is_sampled = !rounds.is_running;
+    rounds.refine();
+    let Rounds {
+        expected,
+        rounds_left,
+        is_running,
+        ..
+    } = rounds;
+    draft.path_ahead = super::forecast::later_rounds(build, draft.feasible, rounds_left);
+    let findings = draft.findings.chain_mut();
+    findings.buckets = Some(buckets);
+    findings.expected = expected;
+    findings.is_sampled = is_sampled;
+    findings.is_running = is_running;
+    wait_until(!is_running)
 }
 
 /// Whole buckets, and the chain in segments, are sampled as published.
@@ -160,18 +150,44 @@ fn tracks(build: &Build) -> Vec<Track> {
 }
 
 impl Rounds<'_, '_> {
+    /// Plans the rounds of the chain's own choice, and its control.
+    pub(crate) fn sample(&mut self) {
+        let sampled = if follows_curve(self.draft.build, self.buckets) {
+            self.along_curve()
+        } else {
+            self.by_buckets()
+        };
+        self.wait_for(sampled);
+        self.expect_control();
+    }
+
+    /// Makes later rounds wait for a step.
+    pub(crate) fn wait_for(&mut self, step: Result<(), Pending>) {
+        self.is_running |= step.is_err();
+    }
+
+    /// Plans the control once all rounds are chosen, and counts it until then.
+    pub(crate) fn expect_control(&mut self) {
+        if self.rounds_left == 0 || !self.is_running {
+            self.add_control();
+        } else {
+            self.expected += usize::from(self.needs_control && self.expected > 1);
+        }
+    }
+
     /// Plans the rounds of sampled buckets.
-    fn sample(&mut self, buckets: &Buckets) -> Chain {
+    fn by_buckets(&mut self) -> Result<(), Pending> {
+        let buckets = self.buckets;
         let build = self.draft.build;
         let wanted = usize::from(build.buckets_sampled);
         let mut sampled: Vec<(usize, Option<f64>)> = Vec::new();
         let mut expected = 0;
-        let complete = loop {
+        let ended = loop {
             let round = next_round(build.choice, build.choice_seed, buckets.len(), wanted, &sampled);
             if round.is_empty() {
-                break true;
+                break Ok(());
             }
-            let findings = &mut self.draft.findings;
+            let findings = self.draft.findings.chain_mut();
             let number = findings.next_round();
             findings
                 .sampled
@@ -181,10 +197,10 @@ impl Rounds<'_, '_> {
                 .flat_map(|&bucket| chosen(build, buckets, bucket))
                 .collect();
             expected += formats.len();
-            if !self.round(number, &formats) {
-                break false;
+            if let Err(pending) = self.round(number, &formats) {
+                break Err(pending);
             }
-            let chain = &self.draft.findings.chain;
+            let chain = &self.draft.findings.chain().links;
             let best = |bucket: usize| {
                 let inside = chain
                     .iter()
@@ -194,65 +210,58 @@ impl Rounds<'_, '_> {
             sampled.extend(round.iter().map(|&bucket| (bucket, best(bucket))));
         };
         // After the first round, each round samples one bucket.
-        let rounds_left = wanted.min(buckets.len()) - self.draft.findings.sampled.len();
+        self.rounds_left = wanted.min(buckets.len()) - self.draft.findings.chain().sampled.len();
         let per_bucket = self
             .per_bucket()
             .min(self.draft.feasible.len() / buckets.len().max(1));
-        Chain {
-            expected: expected + rounds_left * per_bucket,
-            complete,
-            sampled: complete,
-            rounds_left,
-        }
+        self.expected = expected + self.rounds_left * per_bucket;
+        ended
     }
 
     /// Plans the two rounds of [`crate::methods::chain::sampling`].
-    fn along_curve(&mut self, buckets: &Buckets) -> Chain {
+    fn along_curve(&mut self) -> Result<(), Pending> {
+        let buckets = self.buckets;
         let expected = buckets.len().min(self.draft.build.buckets_sampled.into()) * self.per_bucket();
         let first = spine(buckets, expected);
         let control = Control::format_of(&first, expected)
             .filter(|_| self.draft.build.strategy == Strategy::DenseToSparse);
         self.needs_control &= control.is_none();
-        let has_curve =
-            self.round_of(1, &first, buckets) & control.is_none_or(|format| self.repeat(format, 0));
-        self.draft.findings.control = self.control();
-        let complete = has_curve && {
-            let links = self.draft.findings.chain.iter();
-            let trained: Vec<_> = links.map(|one| (one.link.format, one.trained.accuracy)).collect();
-            let more = near_bend(
-                buckets,
-                &first,
-                &trained,
-                self.per_bucket(),
-                expected - first.len() - control.iter().count(),
-            );
-            self.round_of(2, &more, buckets)
-        };
-        Chain {
-            expected,
-            complete,
-            sampled: complete,
-            rounds_left: usize::from(!has_curve),
-        }
+        let curve = self.round_of(1, &first);
+        let has_curve = curve.and(control.map_or(Ok(()), |format| self.repeat(format, 0)));
+        self.draft.findings.chain_mut().control = self.control();
+        self.expected = expected;
+        self.rounds_left = usize::from(has_curve.is_err());
+        has_curve?;
+        let links = self.draft.findings.chain().links.iter();
+        let trained: Vec<_> = links.map(|one| (one.link.format, one.trained.accuracy)).collect();
+        let more = near_bend(
+            buckets,
+            &first,
+            &trained,
+            self.per_bucket(),
+            expected - first.len() - control.iter().count(),
+        );
+        self.round_of(2, &more)
     }
 
     /// Repeats one of the links so far from scratch, unless there is a control already. It does not wait for them.
-    fn add_control(&mut self, chain: &mut Chain) {
+    pub(crate) fn add_control(&mut self) {
         if self.needs_control
             && let Some(format) = Control::link_among(&self.tracks[0].links)
         {
             self.needs_control = false;
-            chain.expected += 1;
-            chain.complete &= self.repeat(format, 0);
-            self.draft.findings.control = self.control();
+            self.expected += 1;
+            let repeated = self.repeat(format, 0);
+            self.wait_for(repeated);
+            self.draft.findings.chain_mut().control = self.control();
         }
     }
 
     /// `None` unless a link and its control both have a result.
     fn control(&self) -> Option<Control> {
-        let findings = &self.draft.findings;
+        let findings = self.draft.findings.chain();
         let &(format, from_scratch) = findings.repeated.first()?;
-        let (root, links) = findings.chain.split_first()?;
+        let (root, links) = findings.links.split_first()?;
         let link = links.iter().find(|one| one.link.format == format)?;
         Some(Control {
             root: root.link.format,
@@ -261,72 +270,11 @@ impl Rounds<'_, '_> {
         })
     }
 
-    /// Plans a single round with the formats of the walk, if they are to be trained.
-    fn along_embedding(&mut self, search: &EmbeddingSearch, buckets: &Buckets) -> Chain {
-        let (expected, complete, rounds_left) = match embedding::plan(self.draft, search) {
-            Walked::Waits => {
-                let expected = if search.verify { buckets.len() } else { 0 };
-                (expected, false, expected.div_ceil(self.per_bucket()))
-            }
-            Walked::To(formats) if search.verify => (formats.len(), self.round_of(1, &formats, buckets), 0),
-            Walked::To(_) | Walked::Failed => (0, true, 0),
-        };
-        Chain {
-            expected,
-            complete,
-            sampled: complete,
-            rounds_left,
-        }
-    }
-
-    /// Plans the embedding beside the rounds so far. Once both have ended, a last round trains the formats of the walk that are new.
-    fn add_embedding(&mut self, search: &EmbeddingSearch, buckets: &Buckets, chain: &mut Chain) {
-        let unplanned = match embedding::plan(self.draft, search) {
-            Walked::Waits => {
-                chain.complete = false;
-                if search.verify { buckets.len() } else { 0 }
-            }
-            Walked::To(mut formats) if search.verify => {
-                formats.retain(|format| !self.given.contains(format));
-                if chain.complete {
-                    chain.expected += formats.len();
-                    chain.complete = self.round_of(self.draft.findings.next_round(), &formats, buckets);
-                    self.add_control(chain);
-                    return;
-                }
-                formats.len()
-            }
-            Walked::To(_) | Walked::Failed => 0,
-        };
-        chain.expected += unplanned;
-        chain.rounds_left += unplanned.div_ceil(self.per_bucket());
-    }
-
-    /// Plans a single round with the formats of a sensitivity analysis. Formats that occur more than once are trained
-    /// repeatedly, each time with the next seed.
-    fn of_design(&mut self, formats: &[Format], buckets: &Buckets) -> Chain {
-        let mut complete = self.round_of(1, formats, buckets);
-        let mut seeds: BTreeMap<Format, u64> = BTreeMap::new();
-        for &format in formats {
-            let seed = seeds.entry(format).or_default();
-            if *seed > 0 {
-                complete &= self.repeat(format, *seed);
-            }
-            *seed += 1;
-        }
-        Chain {
-            expected: formats.len(),
-            complete,
-            sampled: complete,
-            rounds_left: 0,
-        }
-    }
-
-    /// Plans another training of a format, with its seed increased by `more`. Returns whether it has finished.
-    fn repeat(&mut self, format: Format, more: u64) -> bool {
+    /// Plans another training of a format, with its seed increased by `more`.
+    pub(crate) fn repeat(&mut self, format: Format, more: u64) -> Result<(), Pending> {
         let draft = &mut *self.draft;
         if draft.columns(format.family()).status == Readiness::Quarantined {
-            return true;
+            return Ok(());
         }
         let mut task = training(draft.build, Input::Format(format), None, draft.findings.batch);
         if let Task::Train(train) = &mut task {
@@ -334,7 +282,11 @@ impl Rounds<'_, '_> {
         }
         let wanted = draft.want(task, Stage::Chain);
         match wanted.outcome.and_then(Outcome::trained) {
-            Some(trained) => draft.findings.repeated.push((format, trained.accuracy)),
+            Some(trained) => draft
+                .findings
+                .chain_mut()
+                .repeated
+                .push((format, trained.accuracy)),
             None if wanted.has_ended() => {
                 draft
                     .findings
@@ -343,13 +295,14 @@ impl Rounds<'_, '_> {
             }
             None => {}
         }
-        wanted.has_ended()
+        wanted.ended()
     }
 
     /// Plans the refinements requested after the build was submitted.
-    fn refine(&mut self, buckets: &Buckets, chain: &mut Chain) {
+    fn refine(&mut self) {
+        let buckets = self.buckets;
         let build = self.draft.build;
-        self.note_confirmation(chain);
+        self.note_confirmation();
         for amendment in &build.amendments {
             let (bucket, formats) = match amendment {
                 Amendment::Refine { bucket, formats } => {
@@ -357,13 +310,13 @@ impl Rounds<'_, '_> {
                     (bucket, refined(buckets, bucket, *formats, &self.given))
                 }
                 // A later refinement must not change what the final training starts from.
-                Amendment::Deploy { format, .. } if chain.complete => {
-                    let link = self.draft.link(*format);
-                    self.draft.links_before.entry(*format).or_insert(link);
+                Amendment::Deploy { format, .. } if !self.is_running => {
+                    let link = self.training_of(*format);
+                    self.draft.trained_before.entry(*format).or_insert(link);
                     continue;
                 }
                 Amendment::Confirm(_) => {
-                    self.note_confirmation(chain);
+                    self.note_confirmation();
                     continue;
                 }
                 Amendment::Budget(_)
@@ -380,59 +333,70 @@ impl Rounds<'_, '_> {
             if formats.is_empty() {
                 continue;
             }
-            chain.expected += formats.len();
+            self.expected += formats.len();
             self.given.extend(&formats);
-            if !chain.complete {
+            if self.is_running {
                 // Count the refinement as the number of single-bucket rounds that it takes to train this many
                 // formats.
-                chain.rounds_left += formats.len().div_ceil(self.per_bucket());
+                self.rounds_left += formats.len().div_ceil(self.per_bucket());
                 continue;
             }
-            let findings = &mut self.draft.findings;
+            let findings = self.draft.findings.chain_mut();
             let number = findings.next_round();
             findings.refined.push((bucket, number));
             if findings.sampled.iter().all(|(sampled, _)| *sampled != bucket) {
                 findings.sampled.push((bucket, number));
             }
-            chain.complete = self.track_round(0, number, &formats);
-            self.add_control(chain);
+            let refined = self.track_round(0, number, &formats);
+            self.wait_for(refined);
+            self.add_control();
         }
     }
 
     /// Records which rounds a confirmation may use, so that later refinements do not change it.
-    fn note_confirmation(&mut self, chain: &Chain) {
-        self.draft.confirmed_before = chain.complete.then(|| self.draft.findings.next_round());
+    fn note_confirmation(&mut self) {
+        let findings = self.draft.findings.chain_mut();
+        findings.confirmed_before = (!self.is_running).then(|| findings.next_round());
     }
 
-    fn per_bucket(&self) -> usize {
+    /// The training of a format in the chain, if it has a result.
+    fn training_of(&self, format: Format) -> Option<TaskId> {
+        let is_link = |planned: &&Planned| {
+            planned.stage == Stage::Chain
+                && planned.status == Readiness::Done
+                && matches!(&planned.task, Task::Train(train) if train.input == Input::Format(format))
+        };
+        self.draft.tasks().iter().find(is_link).map(|planned| planned.id)
+    }
+
+    pub(crate) fn per_bucket(&self) -> usize {
         usize::from(self.draft.build.formats_per_bucket).max(1)
     }
 
-    /// Plans a round with formats from any buckets. Returns whether all trainings of the build's own strategy
-    /// have finished.
-    fn round_of(&mut self, number: usize, formats: &[Format], buckets: &Buckets) -> bool {
+    /// Plans a round with formats from any buckets.
+    pub(crate) fn round_of(&mut self, number: usize, formats: &[Format]) -> Result<(), Pending> {
+        let buckets = self.buckets;
         let holds = |bucket: &usize| {
             let inside = buckets.formats(*bucket);
             formats.iter().any(|format| inside.contains(format))
         };
         let visited = (0..buckets.len()).filter(holds).map(|bucket| (bucket, number));
-        self.draft.findings.sampled.extend(visited);
+        self.draft.findings.chain_mut().sampled.extend(visited);
         self.round(number, formats)
     }
 
-    /// Plans a round for every strategy. Returns whether all trainings of the build's own strategy have
-    /// finished.
-    fn round(&mut self, number: usize, formats: &[Format]) -> bool {
+    /// Plans a round for every strategy, but waits only for the build's own.
+    fn round(&mut self, number: usize, formats: &[Format]) -> Result<(), Pending> {
         self.given.extend(formats);
         let ended = self.track_round(0, number, formats);
         for track in 1..self.tracks.len() {
-            self.track_round(track, number, formats);
+            let _ = self.track_round(track, number, formats);
         }
         ended
     }
 
-    /// Plans a round for one strategy. Returns whether all its trainings have finished.
-    fn track_round(&mut self, track: usize, number: usize, formats: &[Format]) -> bool {
+    /// Plans a round for one strategy.
+    fn track_round(&mut self, track: usize, number: usize, formats: &[Format]) -> Result<(), Pending> {
         let strategy = self.tracks[track].strategy;
         let trained = self.tracks[track].formats.clone();
         let build = self.draft.build;
@@ -449,7 +413,7 @@ impl Rounds<'_, '_> {
         } else {
             extend(strategy, &trained, formats, build.segments.into(), train);
         }
-        ended
+        wait_until(ended)
     }
 
     /// Plans one link of a track and returns its state.
@@ -495,8 +459,8 @@ impl Rounds<'_, '_> {
                 trained: trained.clone(),
             };
             match index.checked_sub(1) {
-                None => self.draft.findings.chain.push(done),
-                Some(other) => self.draft.findings.compared[other].1.push(done),
+                None => self.draft.findings.chain_mut().links.push(done),
+                Some(other) => self.draft.findings.chain_mut().compared[other].1.push(done),
             }
         }
         wanted.status

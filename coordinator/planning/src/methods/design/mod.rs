@@ -8,9 +8,11 @@
 
 #[cfg(test)]
 pub(super) mod examples;
+pub(crate) mod method;
 pub(crate) mod scoring;
 pub(crate) mod spec;
 
+use crate::findings::Findings;
 use imgcalc_shared::format::{BlockShape, Family, Format, QUANT_MAX, Quantisation, Sampling, Size, Table};
 use imgcalc_shared::task::{Codec, Encoding, FileType, Input, Scores, Storage, TaskId};
 use serde::{Deserialize, Serialize};
@@ -251,6 +253,13 @@ impl DesignFacts {
         let mut found = self.series(series);
         found.dedup_by(|next, last| next.scores.confidence <= last.scores.confidence);
         found
+    }
+}
+
+impl Findings {
+    /// Results of the design, once its shared net is planned.
+    pub fn design(&self) -> Option<&DesignFacts> {
+        self.own.get()
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::confirm::field::{ordinary_files, rival_files};
 use crate::methods::design::{Design, DesignFacts, Estimate, with_table};
 use crate::plan::draft::Draft;
+use crate::plan::pending::{Pending, wait_until};
 use crate::plan::{Stage, profile, training};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{
@@ -20,8 +21,8 @@ struct Designing<'d, 'a> {
     whole: TaskId,
 }
 
-/// Plans as much as the results allow, and returns whether the design has ended. Every profile must have ended.
-pub(crate) fn plan(draft: &mut Draft, design: &Design) -> bool {
+/// Plans as much as the results allow. Every profile must have ended.
+pub(crate) fn plan(draft: &mut Draft, design: &Design) -> Result<(), Pending> {
     let firsts = ordinary_files().into_iter().map(|encodings| encodings[0]);
     let sizes = Vec::from_iter(firsts.filter(|&encoding| draft.takes(encoding)));
     let shared = train(draft, design.mix(draft.feasible, &sizes, draft.build.size));
@@ -32,7 +33,7 @@ pub(crate) fn plan(draft: &mut Draft, design: &Design) -> bool {
     };
     let Some((shared, whole)) = shared.zip(whole) else {
         draft.findings.missing.push("the shared net of the design".into());
-        return true;
+        return Ok(());
     };
     let mut designing = Designing::new(draft, design, shared, whole);
     designing.learn();
@@ -41,21 +42,26 @@ pub(crate) fn plan(draft: &mut Draft, design: &Design) -> bool {
     }
     designing.score_files();
     let Designing { draft, facts, .. } = designing;
-    draft.findings.design.insert(facts).complete
+    let ended = wait_until(facts.complete);
+    draft.is_learning_formats = !facts.complete;
+    draft.findings.learned_formats = facts.tables.clone();
+    draft.findings.own.set(facts);
+    ended
 }
 
-/// The scores of ordinary files for a confirmation that has other rivals than its design; `None` until all are known.
-pub(crate) fn scores_of_files(draft: &mut Draft, design: &Design) -> Option<Vec<Estimate>> {
-    let shared = draft.shared_net()?;
-    let whole = train(draft, Vec::new())?;
+/// The scores of ordinary files for a confirmation that has other rivals than its design.
+pub(super) fn scores_of_files(draft: &mut Draft, design: &Design) -> Result<Vec<Estimate>, Pending> {
+    let shared = draft.findings.design().ok_or(Pending::Waits)?.shared_net;
+    let whole = train(draft, Vec::new()).ok_or(Pending::Waits)?;
     let mut designing = Designing::new(draft, design, shared, whole);
     designing.score_files();
-    designing.facts.complete.then_some(designing.facts.scored)
+    wait_until(designing.facts.complete)?;
+    Ok(designing.facts.scored)
 }
 
 /// The net of a design from which a training on this input starts; `None` if there is none.
 pub(crate) fn parent(draft: &mut Draft, input: Input, has_net_on_pixels: bool) -> Option<TaskId> {
-    let shared = draft.shared_net()?;
+    let shared = draft.findings.design()?.shared_net;
     if has_net_on_pixels && input.area_share(draft.build.size) >= 1.0 {
         return train(draft, Vec::new());
     }
@@ -160,7 +166,7 @@ impl<'d, 'a> Designing<'d, 'a> {
         }
         let build = self.draft.build;
         let task = |class: &str| profile::access(build, self.facts.tables.clone(), class);
-        let Some(class) = profile::class_with(self.draft, |class| vec![task(class)]) else {
+        let Ok(class) = profile::class_with(self.draft, |class| vec![task(class)]) else {
             self.facts.complete = false;
             return;
         };

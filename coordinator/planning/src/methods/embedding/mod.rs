@@ -17,6 +17,7 @@ mod bytes;
 #[cfg(test)]
 pub(super) mod examples;
 mod map;
+pub(crate) mod method;
 pub(crate) mod plan;
 mod search;
 pub(crate) mod spec;

@@ -1,30 +1,54 @@
 //! Plans the search by embedding: one task gives every format a vector, and a walk over the vectors chooses
-//! formats.
+//! formats. One round trains them. If the embedding runs beside the chain, that round follows the chain's own, and has only new formats.
 
 use crate::build::Build;
-use crate::explore::Findings;
+use crate::findings::Findings;
+use crate::methods::chain::rounds::Rounds;
 use crate::methods::embedding::{
     EmbeddingFacts, EmbeddingSearch, FormatCost, coordinates, cosines_to, trace,
 };
 use crate::plan::Stage;
 use crate::plan::draft::Draft;
+use crate::plan::pending::Pending;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{EmbedTask, Embedded, Outcome, Task};
 use imgcalc_shared::training::{Embedding, Representation};
 
-/// The outcome of the walk.
-pub(crate) enum Walked {
-    /// The embedding has no result yet.
-    Waits,
-    /// The embedding failed permanently.
-    Failed,
-    /// The formats of the walk, slowest first.
-    To(Vec<Format>),
+/// Plans the walk, and the training of its formats if the settings ask for that.
+pub(crate) fn plan(rounds: &mut Rounds, search: &EmbeddingSearch) {
+    if search.with_chain {
+        rounds.sample();
+    }
+    let unplanned = match walk(rounds.draft, search) {
+        Err(pending) => {
+            rounds.wait_for(Err(pending));
+            if search.verify { rounds.buckets.len() } else { 0 }
+        }
+        Ok(Some(mut formats)) if search.verify => {
+            formats.retain(|format| !rounds.given.contains(format));
+            if rounds.is_running {
+                formats.len()
+            } else {
+                rounds.expected += formats.len();
+                let trained = rounds.round_of(rounds.draft.findings.chain().next_round(), &formats);
+                rounds.wait_for(trained);
+                rounds.add_control();
+                0
+            }
+        }
+        Ok(_) => 0,
+    };
+    rounds.expected += unplanned;
+    rounds.rounds_left += unplanned.div_ceil(rounds.per_bucket());
+    if !search.with_chain {
+        rounds.expect_control();
+    }
 }
 
-/// Plans the embedding of all formats with a measured time. Walks over them once the result is available.
-pub(crate) fn plan(draft: &mut Draft, search: &EmbeddingSearch) -> Walked {
+/// Plans the embedding of all formats with a measured time. Returns the formats of the walk, slowest first, or `None` if the
+/// embedding failed permanently.
+fn walk(draft: &mut Draft, search: &EmbeddingSearch) -> Result<Option<Vec<Format>>, Pending> {
     let build = draft.build;
     let timed = |format: &&Format| draft.findings.time_us(build, **format).is_some();
     let formats: Vec<Format> = draft.feasible.iter().filter(timed).copied().collect();
@@ -50,14 +74,14 @@ pub(crate) fn plan(draft: &mut Draft, search: &EmbeddingSearch) -> Walked {
                     .missing
                     .push("the walk over the formats: their vectors cannot be used".into());
             }
-            findings.embedding = Some(facts);
-            Walked::To(formats)
+            findings.own.set(facts);
+            Ok(Some(formats))
         }
         _ if wanted.has_ended() => {
             findings.missing.push("the embedding of formats".into());
-            Walked::Failed
+            Ok(None)
         }
-        _ => Walked::Waits,
+        _ => Err(Pending::Waits),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The settings and the results of a search by embedding.
 
 use super::Step;
+use crate::findings::Findings;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::training::Embedding;
 use serde::{Deserialize, Serialize};
@@ -35,4 +36,11 @@ pub struct EmbeddingFacts {
     pub found: Option<f64>,
     /// Duration of the training in seconds.
     pub seconds: f64,
+}
+
+impl Findings {
+    /// Results of the search by embedding.
+    pub fn embedding(&self) -> Option<&EmbeddingFacts> {
+        self.own.get()
+    }
 }

@@ -1,34 +1,26 @@
 //! Chooses the format on which a search over nets or hyper-parameters trains.
 
 use crate::build::Build;
-use crate::explore::{Findings, Query};
-use crate::methods::chain::rounds::Chain;
+use crate::explore::Query;
+use crate::findings::Findings;
+use crate::methods::chain::control::Control;
 use crate::methods::embedding::{Step, best_within, highest_within};
 use crate::plan::Readiness;
 use crate::plan::draft::Draft;
+use crate::plan::pending::{Pending, wait_until};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::release::Release;
 
-pub(crate) enum TrialFormat {
-    /// Not known yet: the chain has to find it.
-    Waits,
-    /// There is no usable format. The findings list the search as missing.
-    Missing,
-    /// The chosen format. Its columns exist or can be created.
-    Known(Format),
-}
-
-/// The format for a search over `what`: the one named in the spec, or the best one found within `time_us`.
-pub(crate) fn trial_format(
+/// The format for a search over `what`: the one named in the spec, or the best one found within `time_us`. Its columns exist or can be
+/// created. `None` if there is no such format; the findings then list the search as missing.
+pub(crate) fn searched_format(
     draft: &mut Draft,
-    chain: &Chain,
+
     what: &str,
     named: Option<Format>,
     time_us: Option<f64>,
-) -> TrialFormat {
-    if named.is_none() && !chain.sampled {
-        return TrialFormat::Waits;
-    }
+) -> Result<Option<Format>, Pending> {
+    wait_until(named.is_some() || draft.findings.chain().is_sampled)?;
     let found = named.or_else(|| found(draft.build, time_us, draft.feasible, &draft.findings));
     let missing = match found {
         None => format!("the search over {what}: no format is fast enough"),
@@ -38,10 +30,10 @@ pub(crate) fn trial_format(
                 format.family()
             )
         }
-        Some(format) => return TrialFormat::Known(format),
+        Some(format) => return Ok(Some(format)),
     };
     draft.findings.missing.push(missing);
-    TrialFormat::Missing
+    Ok(None)
 }
 
 /// The most accurate trained format within the time budget. If there is none, the one that the walk over the
@@ -49,8 +41,18 @@ pub(crate) fn trial_format(
 fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Findings) -> Option<Format> {
     let fits = |time: f64| time_us.is_none_or(|budget| time <= budget);
     // Ignore refinements, because a later refinement must not change the format of a running search.
-    let is_refinement = |round: usize| findings.refined.iter().any(|(_, refined)| *refined == round);
-    let own = findings.chain.iter().filter(|link| !is_refinement(link.round));
+    let is_refinement = |round: usize| {
+        findings
+            .chain()
+            .refined
+            .iter()
+            .any(|(_, refined)| *refined == round)
+    };
+    let own = findings
+        .chain()
+        .links
+        .iter()
+        .filter(|link| !is_refinement(link.round));
     // Rank formats as an answer does, but without fitting a model, because this code runs for every result.
     let measured = own.filter_map(|link| {
         let format = link.link.format;
@@ -65,7 +67,7 @@ fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Fi
     if let Some((.., format)) = best {
         return Some(format);
     }
-    let steps = findings.embedding.iter().flat_map(|found| &found.steps);
+    let steps = findings.embedding().into_iter().flat_map(|found| &found.steps);
     let steps: Vec<Step> = steps.cloned().collect();
     let budget = time_us.unwrap_or(f64::INFINITY);
     let recommended = if build.search_rules() >= Release::V0_3 {
@@ -80,13 +82,15 @@ fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Fi
     };
     recommended.or_else(|| {
         let mut before = findings.clone();
-        before.chain.retain(|link| !is_refinement(link.round));
-        before.control.take_if(|control| {
-            before
-                .chain
+        let chain = before.chain_mut();
+        chain.links.retain(|link| !is_refinement(link.round));
+        let is_lost = |control: &mut Control| {
+            chain
+                .links
                 .iter()
                 .all(|trained| trained.link.format != control.format)
-        });
+        };
+        chain.control.take_if(is_lost);
         Some(before.answer(build, feasible).within(query).first()?.format)
     })
 }

@@ -8,6 +8,7 @@ use crate::build::Build;
 use crate::confirm::Confirm;
 use crate::methods::joint::findings::SearchKind;
 use crate::plan::draft::Draft;
+use crate::plan::pending::{Pending, wait_until};
 use crate::plan::{Planned, Stage, training_of_spec};
 use crate::search::JointSearch;
 use imgcalc_shared::dataset::Subset;
@@ -84,11 +85,16 @@ pub(super) struct Shares {
 }
 
 /// The tasks planned so far, without columns. Those end before the trainings that read them, unless the budget has cut these off.
-pub(super) fn awaited<'d>(draft: &'d Draft) -> impl Iterator<Item = &'d Planned> {
+fn awaited<'d>(draft: &'d Draft) -> impl Iterator<Item = &'d Planned> {
     draft
         .tasks()
         .iter()
         .filter(|planned| planned.stage != Stage::Columns)
+}
+
+/// Waits for them.
+pub(super) fn wait_for_tasks(draft: &Draft) -> Result<(), Pending> {
+    wait_until(awaited(draft).all(Planned::has_ended))
 }
 
 /// The order of the last result among them.
@@ -113,11 +119,16 @@ pub(super) fn spent(draft: &Draft, after: u64) -> f64 {
 
 impl Shares {
     /// Reserves the reference and the test. Refuses the build if its budget is too small for them.
-    pub(super) fn reserve(draft: &mut Draft, request: &Confirm, timings: &Timings) -> Option<Shares> {
+    pub(super) fn reserve(
+        draft: &mut Draft,
+        joint: JointSearch,
+        request: &Confirm,
+        timings: &Timings,
+    ) -> Result<Shares, Pending> {
         let build = draft.build;
         let pass_seconds = timings.reference.pass_seconds;
         let mut whole = training_of_spec(build, build.reference().input(), draft.findings.batch);
-        let decides = build.joint?.time.is_none() || timings.reference.time_us <= timings.limit_us;
+        let decides = joint.time.is_none() || timings.reference.time_us <= timings.limit_us;
         if !decides {
             whole.images.validation = whole.images.validation.min(CURVE_IMAGES);
         }
@@ -134,8 +145,7 @@ impl Shares {
         let least_seconds = fixed_seconds / FIXED_SHARE_MAX;
         let Some((allowance, raises)) = allowances(build, least_seconds) else {
             // A raise counts from when it is made.
-            draft.refused = Some(too_small(build, (least_seconds + timing_seconds) / PLANNED_SHARE));
-            return None;
+            return Err(draft.refuse(too_small(build, (least_seconds + timing_seconds) / PLANNED_SHARE)));
         };
 
         let share = if decides {
@@ -154,7 +164,7 @@ impl Shares {
         };
         let test_seconds =
             test_image_seconds * f64::from(test_images.total()) + LAST_TIMING_SHARE * timing_seconds;
-        Some(Shares {
+        Ok(Shares {
             allowance,
             raises,
             reference: length.given_to(&whole),

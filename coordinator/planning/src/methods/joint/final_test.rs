@@ -3,7 +3,8 @@
 use crate::confirm::result::{Avif, Confirmation, Contender, Decision, Winner};
 use crate::confirm::search::Tried;
 use crate::methods::joint::{Entrant, FinalTest};
-use crate::plan::confirm::{Confirming, Finalists, Nets, Pending, Sides, all};
+use crate::plan::confirm::{Confirming, Finalists, Nets, Sides};
+use crate::plan::pending::{Pending, all};
 
 impl<'a> Confirming<'_, 'a> {
     pub(crate) fn test_joint(&mut self, test: &FinalTest) -> Result<(), Pending> {

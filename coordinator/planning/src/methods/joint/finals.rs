@@ -2,6 +2,7 @@
 //! searches have left, and each small raise of the budget trains them further.
 
 use super::division::{Allowance, last_order, spent};
+use super::findings::Division;
 use super::length::{FORWARD_PASSES, Length, epoch_passes};
 use super::searches::Contestant;
 use super::timing::shrunk_jpeg;
@@ -9,6 +10,7 @@ use super::{Entrant, FinalTest, JointPlanner};
 use crate::confirm::Confirm;
 use crate::confirm::recipe::{Recipe, Recipes};
 use crate::methods::joint::findings::JointFindings;
+use crate::plan::pending::{Pending, wait_until};
 use crate::plan::recipe::on_input;
 use crate::plan::{Planned, Stage};
 use imgcalc_shared::task::{Start, Storage, Task};
@@ -18,7 +20,7 @@ const FURTHER_RATE_SHARE: f64 = 0.3;
 
 impl JointPlanner<'_, '_> {
     /// The finalists, once they are trained.
-    pub(super) fn train_finalists(&mut self, mut leader: Contestant) -> Option<Vec<Entrant>> {
+    pub(super) fn train_finalists(&mut self, mut leader: Contestant) -> Result<Vec<Entrant>, Pending> {
         let build = self.draft.build;
         let storages = [
             Storage::Format(leader.format),
@@ -33,11 +35,10 @@ impl JointPlanner<'_, '_> {
         };
         let mut finalists = self.train_equally(&leader, length, &starts)?;
         let Some(first) = finalists.first() else {
-            self.draft.refused = Some(format!(
+            return Err(self.draft.refuse(format!(
                 "the last training, on {}, failed; `imgcalc logs` shows why, and `imgcalc retry` tries again",
                 leader.format
-            ));
-            return None;
+            )));
         };
         leader.pass_seconds = length
             .measured_pass_seconds(self.draft.results, first.training)
@@ -72,12 +73,12 @@ impl JointPlanner<'_, '_> {
                 found_net: leader.found_net,
                 found_hyper: leader.found_hyper,
                 task,
-                accuracy: self.draft.results.trained(&task)?.accuracy,
+                accuracy: self.draft.results.trained(&task).ok_or(Pending::Waits)?.accuracy,
                 too_slow: false,
             },
             rejected: Vec::new(),
         });
-        Some(finalists)
+        Ok(finalists)
     }
 
     /// Trains the leader on each storage, of which the format is the first. Returns those that succeeded once all have ended, or none
@@ -87,7 +88,7 @@ impl JointPlanner<'_, '_> {
         leader: &Contestant,
         length: Length,
         starts: &[(Storage, Start)],
-    ) -> Option<Vec<Entrant>> {
+    ) -> Result<Vec<Entrant>, Pending> {
         let mut entrants = Vec::new();
         let mut have_ended = true;
         for &(storage, start) in starts {
@@ -120,7 +121,7 @@ impl JointPlanner<'_, '_> {
         if !entrants.is_empty() {
             self.images_seen += length.images_seen();
         }
-        have_ended.then_some(entrants)
+        wait_until(have_ended).map(|()| entrants)
     }
 
     /// The passes that an allowance leaves for each of the two trainings. The searches and earlier trainings must have ended.
@@ -160,11 +161,7 @@ impl JointPlanner<'_, '_> {
     }
 
     fn expect(&mut self, seconds: f64) {
-        self.draft
-            .findings
-            .division
-            .get_or_insert_default()
-            .confirm_seconds_ahead += seconds;
+        self.draft.findings.own.entry::<Division>().confirm_seconds_ahead += seconds;
     }
 
     /// Plans the reference, and hands over to the confirmation.
@@ -205,12 +202,9 @@ impl JointPlanner<'_, '_> {
             findings: JointFindings {
                 time: self.joint.time,
                 time_us_max: self.joint.time.map(|_| self.timings.limit_us),
-                formats: findings.chain.len(),
-                nets: findings.nets.as_ref().map_or(0, |nets| nets.ranked().len()),
-                trials: findings
-                    .hyper
-                    .as_ref()
-                    .map_or(0, |found| found.facts.trials.len()),
+                formats: findings.chain().links.len(),
+                nets: findings.nets().map_or(0, |nets| nets.ranked().len()),
+                trials: findings.hyper().map_or(0, |found| found.facts.trials.len()),
                 left_out: self.shares.left_out.clone(),
                 images_seen: self.images_seen,
                 reference_images_seen: Length::of(&self.shares.reference).images_seen(),

@@ -1,5 +1,6 @@
 //! What a joint search adds to its confirmation. The field names are part of the public interface.
 
+use crate::findings::Findings;
 use crate::time_budget::TimeBudget;
 use serde::{Deserialize, Serialize};
 
@@ -40,5 +41,19 @@ impl JointFindings {
 
     pub fn admits(&self, time_us: f64) -> bool {
         self.time_us_max.is_none_or(|most| time_us <= TIMING_NOISE * most)
+    }
+}
+
+/// The worker seconds that a joint search has assigned to work that has not ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Division {
+    pub search_seconds_ahead: f64,
+    pub confirm_seconds_ahead: f64,
+}
+
+impl Findings {
+    /// What a joint search still expects to spend, once it has timed its nets.
+    pub fn division(&self) -> Option<&Division> {
+        self.own.get()
     }
 }

@@ -1,17 +1,19 @@
 //! Runs the chain, the search over nets and the trials within their shares, and passes the leader from each to the next.
 
 use super::JointPlanner;
-use super::division::{LINK_DIVISOR, awaited, spent};
+use super::division::{LINK_DIVISOR, spent, wait_for_tasks};
 use super::length::{FORWARD_PASSES, Length, epoch_passes};
 use crate::build::Build;
 use crate::explore::{Division, NetCandidate};
 use crate::methods::chain::rounds as chain;
+use crate::methods::embedding;
 use crate::methods::joint::findings::SearchKind;
 use crate::methods::nets::plan as nets;
+use crate::methods::trials::findings::with_best_trial;
 use crate::methods::trials::plan as trials;
 use crate::plan::draft::Draft;
-use crate::plan::recipe::with_best_trial;
-use crate::plan::{Planned, Stage, training_of_spec};
+use crate::plan::pending::Pending;
+use crate::plan::{Stage, training_of_spec};
 use crate::search::Point;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TaskId, TrainTask};
@@ -50,7 +52,7 @@ impl Contestant {
 
 impl JointPlanner<'_, '_> {
     /// The leader, once all searches have ended.
-    pub(super) fn search(&mut self) -> Option<Contestant> {
+    pub(super) fn search(&mut self) -> Result<Contestant, Pending> {
         let before = spent(self.draft, 0);
         let leader = self
             .chain()
@@ -59,7 +61,7 @@ impl JointPlanner<'_, '_> {
         let left = (self.shares.search_seconds - (spent(self.draft, 0) - before)).max(0.0);
         let finals = if self.joint.time.is_some() { 2.0 } else { 1.0 };
         let wanted = finals * self.shares.final_seconds;
-        self.draft.findings.division = Some(if leader.is_some() {
+        let division = if leader.is_ok() {
             Division::default()
         } else {
             Division {
@@ -67,13 +69,15 @@ impl JointPlanner<'_, '_> {
                 confirm_seconds_ahead: (self.seconds_left(self.shares.allowance) - left)
                     .clamp(FINALS_SHARE_MIN * wanted, wanted),
             }
-        });
+        };
+        self.draft.findings.own.set(division);
+        self.draft.findings.has_first_times = true;
         leader
     }
 
-    fn chain(&mut self) -> Option<()> {
+    fn chain(&mut self) -> Result<(), Pending> {
         let Some((length, formats)) = &self.shares.chain else {
-            return Some(());
+            return Ok(());
         };
         let mut shortened = Build {
             images: length.images,
@@ -89,20 +93,27 @@ impl JointPlanner<'_, '_> {
         }
         let mut inner = Draft::new(&shortened, formats, self.draft.results);
         inner.findings = std::mem::take(&mut self.draft.findings);
-        let is_complete = chain::plan(&mut inner).complete;
+        let ended = chain::plan(&mut inner, |rounds| match &shortened.embedding {
+            Some(search) => embedding::plan::plan(rounds, search),
+            None => rounds.sample(),
+        });
         self.draft.cuts.stages.extend(&inner.cuts.stages);
         let (tasks, findings) = inner.finish();
         self.draft.findings = findings;
         tasks.into_iter().for_each(|planned| self.draft.add(planned));
-        (is_complete && awaited(self.draft).all(Planned::has_ended)).then_some(())
+        ended.and(wait_for_tasks(self.draft))
     }
 
     /// The chain's best format among those that `admits` accepts, without what links gain from inherited weights.
     fn best_link(&self, admits: impl Fn(Format) -> bool) -> Option<Format> {
         let findings = &self.draft.findings;
-        let head_start = findings.control.map_or(0.0, |control| control.gain.max(0.0));
+        let head_start = findings
+            .chain()
+            .control
+            .map_or(0.0, |control| control.gain.max(0.0));
         let links = findings
-            .chain
+            .chain()
+            .links
             .iter()
             .filter(|trained| admits(trained.link.format));
         let scored = links.map(|trained| {
@@ -177,11 +188,11 @@ impl JointPlanner<'_, '_> {
     }
 
     /// Trains the candidates and the spec's net.
-    fn nets(&mut self) -> Option<Contestant> {
+    fn nets(&mut self) -> Result<Contestant, Pending> {
         let build = self.draft.build;
         let mut of_spec = self.net_of_spec();
         let Some(((count, length), mut search)) = self.shares.nets.zip(build.search_nets.clone()) else {
-            return of_spec;
+            return of_spec.ok_or(Pending::Waits);
         };
         let (mut candidates, prices): (Vec<NetCandidate>, Vec<f64>) =
             self.timings.candidates.iter().cloned().unzip();
@@ -201,7 +212,7 @@ impl JointPlanner<'_, '_> {
         search.budget.trainings = Some(count as u32);
         search.epochs = length.epochs;
         search.time = self.joint.time;
-        let is_complete = nets::among(self.draft, search, candidates, self.timings.limit_us, trainings);
+        let ended = nets::among(self.draft, search, candidates, self.timings.limit_us, trainings);
         if let Some(contestant) = &mut of_spec {
             let length = self.search_length(contestant, length);
             let wanted = self
@@ -209,11 +220,17 @@ impl JointPlanner<'_, '_> {
                 .want(Task::Train(length.given_to(&contestant.whole)), Stage::Nets);
             self.record(contestant, length, wanted.outcome.map(|_| wanted.id));
         }
-        if !(is_complete && awaited(self.draft).all(Planned::has_ended)) {
-            return None;
-        }
+        ended.and(wait_for_tasks(self.draft))?;
         let mut contestants = Vec::new();
-        for (candidate, price) in self.draft.findings.nets.as_ref()?.candidates.iter().zip(prices) {
+        for (candidate, price) in self
+            .draft
+            .findings
+            .nets()
+            .ok_or(Pending::Waits)?
+            .candidates
+            .iter()
+            .zip(prices)
+        {
             if let Some(mut contestant) = self.found_net(candidate, price) {
                 let length = self.search_length(&contestant, length);
                 self.record(&mut contestant, length, candidate.task);
@@ -241,7 +258,7 @@ impl JointPlanner<'_, '_> {
     }
 
     /// The most promising; without a time limit, the fastest that is near enough to the reference, if any is.
-    fn leader(&mut self, mut contestants: Vec<Contestant>) -> Option<Contestant> {
+    fn leader(&mut self, mut contestants: Vec<Contestant>) -> Result<Contestant, Pending> {
         let build = self.draft.build;
         let expected_error = |contestant: &Contestant| {
             let is_brief = contestant
@@ -255,9 +272,7 @@ impl JointPlanner<'_, '_> {
             let reference = self
                 .draft
                 .want(Task::Train(self.shares.reference.clone()), Stage::Confirm);
-            if !reference.has_ended() {
-                return None;
-            }
+            reference.ended()?;
             let accuracy = reference
                 .outcome
                 .and_then(Outcome::trained)
@@ -266,18 +281,18 @@ impl JointPlanner<'_, '_> {
                 .partition_point(|contestant| contestant.accuracy() >= accuracy - self.request.search_loss());
             contestants[..near].sort_by(|a, b| a.time_us.total_cmp(&b.time_us));
         }
-        contestants.into_iter().next()
+        contestants.into_iter().next().ok_or(Pending::Waits)
     }
 
     /// Searches the leader's settings. The best trial must beat its present ones in an equal training.
-    fn tune(&mut self, mut leader: Contestant) -> Option<Contestant> {
+    fn tune(&mut self, mut leader: Contestant) -> Result<Contestant, Pending> {
         let build = self.draft.build;
         let Some(mut search) = build.hyper_search() else {
-            return Some(leader);
+            return Ok(leader);
         };
         let Some(length) = self.shares.trial_length(build, self.joint, leader.pass_seconds) else {
             self.shares.left_out.push(SearchKind::Hyper);
-            return Some(leader);
+            return Ok(leader);
         };
         let epoch_seconds = epoch_passes(length.images) * leader.pass_seconds;
         let epochs =
@@ -287,18 +302,16 @@ impl JointPlanner<'_, '_> {
         let mut template = length.given_to(&leader.whole);
         template.hyper = search.base(&template.hyper);
         let untuned = self.draft.want(Task::Train(template.clone()), Stage::Nets);
-        let (is_complete, running) = trials::run(
+        let ended = trials::run(
             self.draft,
             &search,
             template,
             leader.format,
             Some(self.timings.limit_us),
         );
-        self.trials = running;
-        if !(is_complete && awaited(self.draft).all(Planned::has_ended)) {
-            return None;
-        }
-        let facts = &self.draft.findings.hyper.as_ref()?.facts;
+
+        ended.and(wait_for_tasks(self.draft))?;
+        let facts = &self.draft.findings.hyper().ok_or(Pending::Waits)?.facts;
         let to_beat = untuned
             .outcome
             .and_then(Outcome::trained)
@@ -307,6 +320,6 @@ impl JointPlanner<'_, '_> {
             leader.whole.hyper = with_best_trial(build, leader.whole.hyper, facts);
             leader.found_hyper = Some(best.point.clone());
         }
-        Some(leader)
+        Ok(leader)
     }
 }

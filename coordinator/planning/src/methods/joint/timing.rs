@@ -9,6 +9,7 @@ use crate::explore::NetCandidate;
 use crate::methods::nets::plan as nets;
 use crate::plan::Stage;
 use crate::plan::draft::Draft;
+use crate::plan::pending::Pending;
 use crate::search::JointSearch;
 use crate::time_budget::References;
 use imgcalc_shared::format::Format;
@@ -42,8 +43,8 @@ pub(super) struct Timings {
 }
 
 impl Timings {
-    /// Times the spec's net. `None` while it waits, or if it has refused the build.
-    pub(super) fn of_spec(draft: &mut Draft, joint: JointSearch) -> Option<Timings> {
+    /// Times the spec's net.
+    pub(super) fn of_spec(draft: &mut Draft, joint: JointSearch) -> Result<Timings, Pending> {
         let build = draft.build;
         let mut sizes = draft.feasible.to_vec();
         sizes.sort_by_key(|&format| std::cmp::Reverse((build.shape(format).values(), build.shape(format))));
@@ -56,8 +57,7 @@ impl Timings {
             ]
         })?;
         let Some((times_us, reference_seconds)) = times_us(outcomes[0]).zip(pass_seconds(outcomes[1])) else {
-            draft.refused = Some("the spec's net could not be timed; `imgcalc logs` shows why, and `imgcalc retry` tries again".into());
-            return None;
+            return Err(draft.refuse("the spec's net could not be timed; `imgcalc logs` shows why, and `imgcalc retry` tries again".into()));
         };
         let mut timings = Timings {
             limit_us: limit_us(joint, &times_us),
@@ -80,7 +80,7 @@ impl Timings {
             })?;
             timings.spec_fit = Some((format, pass_seconds(outcomes[0]).unwrap_or(reference_seconds)));
         }
-        Some(timings)
+        Ok(timings)
     }
 
     /// The inference time of the spec's net on the finest format of this size.
@@ -99,13 +99,13 @@ impl Timings {
             .filter(|(candidate, _)| candidate.time_us.is_some_and(|us| us <= self.limit_us))
     }
 
-    /// Chooses and times the nets to search. `None` while it waits, or if nothing is fast enough.
+    /// Chooses and times the nets to search.  Refuses the build if nothing is fast enough.
     pub(super) fn add_candidates(
         &mut self,
         draft: &mut Draft,
         joint: JointSearch,
         shares: &Shares,
-    ) -> Option<()> {
+    ) -> Result<(), Pending> {
         let build = draft.build;
         if let Some(search) = &build.search_nets {
             let aim = Costs {
@@ -130,7 +130,7 @@ impl Timings {
             }
         }
         if self.spec_fit.is_some() || self.fitting().next().is_some() {
-            return Some(());
+            return Ok(());
         }
         let of_candidates = self
             .candidates
@@ -141,18 +141,17 @@ impl Timings {
             .fold(f64::INFINITY, f64::min);
         let Some(time) = joint.time else {
             // The test then shows how little there is to gain.
-            self.spec_fit = Some((*self.sizes.last()?, self.reference.pass_seconds));
-            return Some(());
+            self.spec_fit = self.sizes.last().map(|&size| (size, self.reference.pass_seconds));
+            return Ok(());
         };
-        draft.refused = Some(format!(
-            "nothing is within the time of {}: the fastest net and format take {fastest_us:.1} µs. Allow more time",
+        Err(draft.refuse(format!(
+"nothing is within the time of {}: the fastest net and format take {fastest_us:.1} µs. Allow more time",
             time.with_us(self.limit_us)
-        ));
-        None
+)))
     }
 
     /// Times the most promising pair of each kind of net, and corrects the predictions for that kind.
-    fn calibrate(&self, draft: &mut Draft, shortlist: &mut Shortlist) -> Option<()> {
+    fn calibrate(&self, draft: &mut Draft, shortlist: &mut Shortlist) -> Result<(), Pending> {
         let build = draft.build;
         let batch = draft.findings.batch;
         let probes = shortlist.best_of_each_kind();
@@ -176,7 +175,7 @@ impl Timings {
                 }),
             );
         }
-        Some(())
+        Ok(())
     }
 
     fn time_candidates(
@@ -185,9 +184,11 @@ impl Timings {
         joint: JointSearch,
         shortlist: &Shortlist,
         pairs: Vec<Pair>,
-    ) -> Option<()> {
+    ) -> Result<(), Pending> {
         let build = draft.build;
-        let search = build.search_nets.as_ref()?;
+        let Some(search) = &build.search_nets else {
+            return Ok(());
+        };
         // If the build has moved to other hardware meanwhile, the limit is measured there again.
         let outcomes = measure(draft, |class| {
             let of_spec = self.inference_of_spec(build, class);
@@ -227,7 +228,7 @@ impl Timings {
                     .push((candidate, shortlist.predicted(pair).pass_seconds));
             }
         }
-        Some(())
+        Ok(())
     }
 
     pub(super) fn inference_of_spec(&self, build: &Build, class: &str) -> Task {
@@ -275,7 +276,7 @@ pub(super) fn limit_us(joint: JointSearch, times_us: &[f64]) -> f64 {
 pub(super) fn measure<'a>(
     draft: &mut Draft<'a>,
     tasks: impl Fn(&str) -> Vec<Task>,
-) -> Option<Vec<Option<&'a Outcome>>> {
+) -> Result<Vec<Option<&'a Outcome>>, Pending> {
     let class = draft.class_for(draft.build.class(), &tasks);
     let wanted: Vec<_> = tasks(class)
         .into_iter()
@@ -283,7 +284,7 @@ pub(super) fn measure<'a>(
         .collect();
     wanted
         .iter()
-        .map(|task| task.has_ended().then_some(task.outcome))
+        .map(|task| task.ended().map(|()| task.outcome))
         .collect()
 }
 

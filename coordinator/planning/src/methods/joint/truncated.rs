@@ -7,6 +7,7 @@ use crate::build::Build;
 use crate::explore::NetCandidate;
 use crate::methods::nets::plan as nets;
 use crate::plan::draft::Draft;
+use crate::plan::pending::Pending;
 use crate::search::{JointSearch, NetAlgorithm, Point};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Start;
@@ -19,13 +20,13 @@ const LARGER_SIZES: usize = 2;
 /// A size is affordable if the last training has the spec's epochs, or sees this many images.
 const AFFORDABLE_IMAGES: f64 = 10_000.0;
 
-/// Each truncated net on the largest pictures that both budgets allow, with the seconds of a training pass. `None` while it waits.
+/// Each truncated net on the largest pictures that both budgets allow, with the seconds of a training pass.
 pub(super) fn candidates(
     draft: &mut Draft,
     joint: JointSearch,
     timings: &Timings,
     shares: &Shares,
-) -> Option<Vec<(NetCandidate, f64)>> {
+) -> Result<Vec<(NetCandidate, f64)>, Pending> {
     let build = draft.build;
     let nets = nets_of(build, joint);
     let too_slow = timings
@@ -34,7 +35,7 @@ pub(super) fn candidates(
         .take_while(|&&format| timings.spec_us(build, format) > timings.limit_us);
     let sizes = &timings.sizes[too_slow.count().saturating_sub(LARGER_SIZES)..];
     let Some(&smallest) = sizes.last().filter(|_| !nets.is_empty()) else {
-        return Some(Vec::new());
+        return Ok(Vec::new());
     };
     let outcomes = measure(draft, |class| {
         let of_nets = nets
@@ -75,11 +76,9 @@ pub(super) fn candidates(
         chosen.iter().map(task).collect()
     })?;
     let priced = chosen.into_iter().zip(outcomes);
-    Some(
-        priced
-            .filter_map(|((candidate, _), outcome)| Some((candidate, pass_seconds(outcome)?)))
-            .collect(),
-    )
+    Ok(priced
+        .filter_map(|((candidate, _), outcome)| Some((candidate, pass_seconds(outcome)?)))
+        .collect())
 }
 
 fn nets_of(build: &Build, joint: JointSearch) -> Vec<Net> {

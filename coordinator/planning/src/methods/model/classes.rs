@@ -1,7 +1,7 @@
 //! The hardware classes on which a model and its students are timed.
 
 use super::runs::Runner;
-use crate::plan::confirm::Pending;
+use crate::plan::pending::Pending;
 use imgcalc_shared::task::{Outcome, Task};
 
 impl<'a> Runner<'_, '_, 'a> {

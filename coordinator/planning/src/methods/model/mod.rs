@@ -11,6 +11,8 @@ pub(crate) mod classes;
 #[cfg(test)]
 pub(super) mod examples;
 pub(crate) mod finalists;
+pub(crate) mod forecast;
+pub(crate) mod method;
 pub(crate) mod plan;
 pub(crate) mod runs;
 pub(crate) mod silence;

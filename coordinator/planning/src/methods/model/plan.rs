@@ -2,19 +2,18 @@
 
 use crate::confirm::Goal;
 use crate::confirm::curve::EqualAccuracy;
-use crate::confirm::result::{Avif, Confirmation};
+use crate::confirm::result::Confirmation;
+use crate::findings::Findings;
 use crate::methods::model::choice::Choice;
 use crate::methods::model::finalists::FinalistRuns;
 use crate::methods::model::runs::{Run, Runner};
-use crate::methods::model::{Effect, ImageAnswers, ModelFindings, ModelSetup, choice, silence};
-use crate::methods::students::search;
-use crate::plan::Work;
+use crate::methods::model::{Effect, ImageAnswers, ModelFindings, choice};
 use crate::plan::confirm::judge::OfModel;
-use crate::plan::confirm::{Confirming, Finalists, Nets, Pending, Sides, all};
+use crate::plan::confirm::{Confirming, Finalists, Nets, Sides};
+use crate::plan::pending::{Pending, all};
 use crate::released::verdicts as released;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Model};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
 use std::collections::BTreeMap;
 
@@ -33,31 +32,10 @@ impl Confirming<'_, '_> {
     }
 }
 
-pub(crate) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetup) -> Result<(), Pending> {
-    let request = confirming.request;
-    confirming.unknown = 0;
-    confirming.ahead.formats = Work::of_model(confirming.draft.build, request);
-    confirming.ahead.files = Work::default();
-    confirming.avif = match request.goal {
-        Goal::Time => Avif::TooSlow,
-        Goal::Bytes if request.terms.is_some_and(|terms| terms.has_avif) => Avif::Compared,
-        Goal::Bytes => Avif::NotCompared,
-    };
-    let mut runner = Runner { confirming, setup };
-    if let Some(why) = silence::refusal(&mut runner)? {
-        runner.confirming.draft.refused = Some(why);
-        return Ok(());
-    }
-    if let Some(settings) = &setup.faster {
-        return if !settings.is_measured {
-            crate::released::students::plan(&mut runner, settings)
-        } else if runner.confirming.draft.build.search_rules() < Release::V0_5 {
-            crate::released::students::plan_in_rounds(&mut runner, settings)
-        } else {
-            search::plan(&mut runner, settings)
-        };
-    }
-    let mut choice = Choice::within_budget(&mut runner)?;
+pub(crate) fn plan(runner: &mut Runner) -> Result<(), Pending> {
+    let setup = runner.setup;
+    let request = runner.confirming.request;
+    let mut choice = Choice::within_budget(runner)?;
     runner.confirming.ahead = Default::default();
 
     let finalists = [&choice.finalists.formats[..], &choice.finalists.files].concat();
@@ -66,9 +44,9 @@ pub(crate) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         &finalists,
         setup.first_tested..setup.first_tested.saturating_add(request.images.total()),
     );
-    let other_margins = choice.paid_margins(&mut runner)?;
+    let other_margins = choice.paid_margins(runner)?;
     let tested = tested?;
-    let choosing = all(finalists.iter().map(|&name| choice::as_stored(&mut runner, name)))?;
+    let choosing = all(finalists.iter().map(|&name| choice::as_stored(runner, name)))?;
     let storages = [&[Storage::Files(Files::Source)], &finalists[..]].concat();
     let step = ModelStep::Time {
         storages,
@@ -111,22 +89,30 @@ pub(crate) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     } else {
         released::verdicts(&trial)
     };
-    let found = confirming.decide(&reference, &sides, &[order], &bytes, times, |name| {
-        let place = finalists.iter().position(|finalist| *finalist == name);
-        OfModel {
-            input_share: choice.input_share(name),
-            classes: place.and_then(|place| verdicts.checks.get(place).cloned()),
-            holds: place
-                .zip(verdicts.holding.as_ref())
-                .map(|(place, holding)| holding.contains(&place)),
-        }
-    })?;
+    let typical_file = runner.confirming.typical_file(&setup.model);
+    let found = runner
+        .confirming
+        .decide(&reference, &sides, &[order], &bytes, times, |name| {
+            let place = finalists.iter().position(|finalist| *finalist == name);
+            OfModel {
+                size: if let Storage::Files(Files::Encoded(encoding)) = name {
+                    Some(encoding.rounded_up(typical_file))
+                } else {
+                    None
+                },
+                input_share: choice.input_share(name),
+                classes: place.and_then(|place| verdicts.checks.get(place).cloned()),
+                holds: place
+                    .zip(verdicts.holding.as_ref())
+                    .map(|(place, holding)| holding.contains(&place)),
+            }
+        })?;
 
     let featured = found.featured().name;
     let searched = Vec::from_iter(choice.searched.values().copied());
     let model = ModelFindings {
         model: setup.model.clone(),
-        package: confirming.draft.build.name.clone(),
+        package: runner.confirming.draft.build.name.clone(),
         assumed: setup.assumed.clone(),
         labelled: !request.counts_changes(),
         unused_labels: setup.unused_labels.clone(),
@@ -156,9 +142,9 @@ pub(crate) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         .iter()
         .find(|run| run.storage == featured)
         .ok_or(Pending::Waits)?;
-    let answers = sketched(&mut Runner { confirming, setup }, run)?;
-    let findings = &mut confirming.draft.findings;
-    findings.model_answers = answers;
+    let answers = sketched(runner, run)?;
+    let findings = &mut runner.confirming.draft.findings;
+    findings.own.set(ModelAnswers(answers));
     findings.confirmation = Some(Confirmation {
         guessing: if model.labelled {
             found.guessing
@@ -240,4 +226,14 @@ fn equal_distance(searched: &[Effect], wanted: f64) -> Option<[f64; 2]> {
         front.map(|one| (one.bytes, -one.distance.ln())).collect()
     });
     EqualAccuracy::of(sides, -wanted.ln()).map(|equal| [equal.format_bytes, equal.rival_bytes])
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct ModelAnswers(Vec<ImageAnswers>);
+
+impl Findings {
+    /// A model's answers to the tested images, as originals and in [`Confirmation::featured`].
+    pub fn model_answers(&self) -> &[ImageAnswers] {
+        self.own.get::<ModelAnswers>().map_or(&[], |answers| &answers.0)
+    }
 }

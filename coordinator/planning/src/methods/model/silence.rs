@@ -2,7 +2,7 @@
 
 use super::runs::Runner;
 use crate::methods::model::SCREENED_IMAGES;
-use crate::plan::confirm::Pending;
+use crate::plan::pending::Pending;
 use imgcalc_shared::task::{CascadeStep, LastStep};
 
 /// Runs the model on ever more images until one gets a label. A defect can be so rare that only the last image has it.

@@ -1,5 +1,6 @@
 //! The state and results of a search over nets.
 
+use crate::findings::Findings;
 use crate::search::{Budget, NetAlgorithm, Point, Reason};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::Format;
@@ -248,6 +249,13 @@ impl std::fmt::Display for NetStatus {
             NetStatus::TooSlow => "too slow",
             NetStatus::Failed => "failed",
         })
+    }
+}
+
+impl Findings {
+    /// The search over nets, once it has started.
+    pub fn nets(&self) -> Option<&NetSearchFacts> {
+        self.own.get()
     }
 }
 

@@ -3,5 +3,7 @@
 #[cfg(test)]
 pub(super) mod examples;
 pub(crate) mod findings;
+mod forecast;
+pub(crate) mod method;
 pub(crate) mod plan;
 pub(crate) mod settings;

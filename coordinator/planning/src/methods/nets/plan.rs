@@ -2,12 +2,13 @@
 //! untrained or after a training with shared weights. Then some of them are trained.
 
 use crate::build::Build;
-use crate::explore::{Findings, NetCandidate, NetSearchFacts, NetStatus};
-use crate::methods::chain::rounds::Chain;
-use crate::methods::formats::searched_format::{TrialFormat, trial_format};
+use crate::explore::{NetCandidate, NetSearchFacts};
+use crate::methods::formats::nothing_learned;
+use crate::methods::formats::searched_format::searched_format;
 use crate::performance::is_better_than_guessing;
 use crate::plan::draft::Draft;
-use crate::plan::{Ended, Results, Stage, nothing_learned, profile};
+use crate::plan::pending::{Pending, wait_until};
+use crate::plan::{Ended, Results, Stage, profile};
 use crate::search::{CandidateFacts, Chosen, NetSearch, Point, Reason, Spent};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
@@ -16,7 +17,7 @@ use imgcalc_shared::task::{Input, Outcome, ProxiesTask, Start, SupernetTask, Tas
 use imgcalc_shared::training::{Hyper, Net};
 use std::collections::BTreeMap;
 
-struct Candidates<'d, 'a> {
+struct NetPlanner<'d, 'a> {
     draft: &'d mut Draft<'a>,
     search: NetSearch,
     /// Maximum inference time of format and net together in µs per image.
@@ -30,12 +31,9 @@ struct Candidates<'d, 'a> {
     supernets: Vec<TaskId>,
 }
 
-/// Plans the search as far as the results allow. Returns whether it is complete.
-pub(crate) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
+/// Plans the search as far as the results allow.
+pub(crate) fn plan(draft: &mut Draft, search: NetSearch) -> Result<(), Pending> {
     let build = draft.build;
-    let Some(search) = build.net_search() else {
-        return true;
-    };
     let time_us = search
         .time
         .and_then(|time| time.us(&draft.findings.references(build)));
@@ -43,12 +41,10 @@ pub(crate) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
     // format.
     let fastest_us = draft.findings.references(build).fastest_us;
     let format_us = time_us.map(|us| fastest_us.map_or(us, |fastest| us.max(fastest)));
-    let format = match trial_format(draft, chain, "nets", search.format, format_us) {
-        TrialFormat::Waits => return false,
-        TrialFormat::Missing => return true,
-        TrialFormat::Known(format) => format,
+    let Some(format) = searched_format(draft, "nets", search.format, format_us)? else {
+        return Ok(());
     };
-    let mut candidates = Candidates {
+    let mut planner = NetPlanner {
         candidates: search
             .draw_candidates()
             .into_iter()
@@ -63,9 +59,9 @@ pub(crate) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
         supernets: Vec::new(),
         format,
     };
-    let complete = candidates.measure() && candidates.plan();
-    let facts = candidates.facts(complete);
-    if complete && facts.best.is_none() && facts.fit > 0 {
+    let ended = planner.measure().and_then(|()| planner.plan());
+    let facts = planner.facts(ended.is_ok());
+    if ended.is_ok() && facts.best.is_none() && facts.fit > 0 {
         let ranked = facts.ranked();
         let best = ranked.first().and_then(|(_, candidate, _)| candidate.task);
         let why = nothing_learned("net", best.and_then(|task| draft.results.trained(&task)));
@@ -74,28 +70,28 @@ pub(crate) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
             .missing
             .push(format!("the search over nets: {why}"));
     }
-    draft.findings.nets = Some(facts);
-    complete
+    draft.findings.own.set(facts);
+    ended
 }
 
 /// Plans the search among candidates that have their own formats and times. Those within `time_us` also have their own
-/// trainings. Returns whether the search is complete.
+/// trainings.
 pub(crate) fn among(
     draft: &mut Draft,
     search: NetSearch,
     timed: Vec<NetCandidate>,
     time_us: f64,
     trainings: Vec<Option<TrainTask>>,
-) -> bool {
+) -> Result<(), Pending> {
     let Some(&TrainTask {
         input: Input::Format(format),
         ref hyper,
         ..
     }) = trainings.iter().flatten().next()
     else {
-        return true;
+        return Ok(());
     };
-    let mut candidates = Candidates {
+    let mut planner = NetPlanner {
         draft,
         search,
         time_us: Some(time_us),
@@ -106,39 +102,10 @@ pub(crate) fn among(
         candidates: timed,
         supernets: Vec::new(),
     };
-    let complete = candidates.plan();
-    draft.findings.nets = Some(candidates.facts(complete));
-    complete
-}
-
-/// Number of tasks that may still be added. Until the times of all nets are known, this is the maximum.
-pub(crate) fn unknown(build: &Build, findings: &Findings) -> usize {
-    let Some(search) = build.net_search() else {
-        return 0;
-    };
-    let Some(facts) = &findings.nets else {
-        if build.joint.is_some() {
-            return 0;
-        }
-        let candidates = search.candidates as usize;
-        return candidates + scorings(&search, candidates) + search.trainings() as usize;
-    };
-    let is_measuring = facts.count(NetStatus::Unmeasured) > 0;
-    let scorings = match is_measuring {
-        true => scorings(&search, facts.candidates.len()),
-        false => 0,
-    };
-    scorings + facts.trainings_unknown()
-}
-
-/// Maximum number of tasks that score candidates before any is trained.
-fn scorings(search: &NetSearch, candidates: usize) -> usize {
-    match search.algorithm.supernet_epochs(search.epochs) {
-        // One for each name.
-        Some(_) => search.space.names.len(),
-        None if search.algorithm.needs_proxies() => candidates,
-        None => 0,
-    }
+    let ended = planner.plan();
+    let facts = planner.facts(ended.is_ok());
+    draft.findings.own.set(facts);
+    ended
 }
 
 /// `None` if the net cannot read the planes of the format.
@@ -176,38 +143,35 @@ pub(crate) fn untimed(build: &Build, point: Point, net: Net, format: Format) -> 
     })
 }
 
-impl Candidates<'_, '_> {
-    /// Plans the steps after the measurements as far as the results allow. Returns whether the search is complete.
-    fn plan(&mut self) -> bool {
+impl NetPlanner<'_, '_> {
+    /// Plans the steps after the measurements as far as the results allow.
+    fn plan(&mut self) -> Result<(), Pending> {
         let budget = self.time_us.unwrap_or(f64::INFINITY);
         let is_fast = |at: &usize| self.candidates[*at].time_us.is_some_and(|time| time <= budget);
         let fit: Vec<usize> = (0..self.candidates.len()).filter(is_fast).collect();
         if fit.is_empty() {
             let missing = self.nothing_fits();
             self.draft.findings.missing.push(missing);
-            return true;
+            return Ok(());
         }
-        if self.search.algorithm.needs_proxies() && !self.score(&fit) {
-            return false;
+        if self.search.algorithm.needs_proxies() {
+            self.score(&fit)?;
         }
-        let supernet = self.search.algorithm.supernet_epochs(self.search.epochs);
-        if supernet.is_some_and(|epochs| !self.share(&fit, epochs)) {
-            return false;
+        if let Some(epochs) = self.search.algorithm.supernet_epochs(self.search.epochs) {
+            self.share(&fit, epochs)?;
         }
         self.train(&fit)
     }
 
-    /// Plans the measurements. Returns whether all have finished.
-    fn measure(&mut self) -> bool {
+    /// Plans the measurements.
+    fn measure(&mut self) -> Result<(), Pending> {
         let build = self.draft.build;
         let tasks = |class: &str| {
             let task =
                 |one: &NetCandidate| profile::execute(build, &one.net, build.shape(self.format), class);
             self.candidates.iter().map(task).collect::<Vec<_>>()
         };
-        let Some(class) = profile::class_with(self.draft, tasks) else {
-            return false;
-        };
+        let class = profile::class_with(self.draft, tasks)?;
         let tasks = tasks(class);
         // A budget may be a share of a time in the profile.
         self.time_us = self
@@ -227,11 +191,11 @@ impl Candidates<'_, '_> {
                 wanted.has_ended() && !wanted.is_cut && self.candidates[at].time_us.is_none();
             ended &= wanted.has_ended();
         }
-        ended
+        wait_until(ended)
     }
 
-    /// Plans the scoring of untrained candidates that are fast enough. Returns whether all have finished.
-    fn score(&mut self, fit: &[usize]) -> bool {
+    /// Plans the scoring of untrained candidates that are fast enough.
+    fn score(&mut self, fit: &[usize]) -> Result<(), Pending> {
         let mut ended = true;
         for &at in fit {
             let hyper = self.hyper(self.search.epochs);
@@ -251,12 +215,11 @@ impl Candidates<'_, '_> {
             }
             ended &= wanted.has_ended();
         }
-        ended
+        wait_until(ended)
     }
 
     /// Plans one training with shared weights for each net name, with the candidates that are fast enough.
-    /// Returns whether all have finished.
-    fn share(&mut self, fit: &[usize], epochs: u32) -> bool {
+    fn share(&mut self, fit: &[usize], epochs: u32) -> Result<(), Pending> {
         let mut by_name: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for &at in fit {
             by_name
@@ -283,11 +246,11 @@ impl Candidates<'_, '_> {
             self.supernets.push(wanted.id);
             ended &= wanted.has_ended();
         }
-        ended
+        wait_until(ended)
     }
 
-    /// Plans the trainings. Returns whether the search needs no more of them.
-    fn train(&mut self, fit: &[usize]) -> bool {
+    /// Plans the trainings.
+    fn train(&mut self, fit: &[usize]) -> Result<(), Pending> {
         let chosen = self.search.choose(&self.seen(fit));
         // With a budget in hours, a planned training that has finished may allow another one to start, so repeat
         // until nothing is added.
@@ -310,9 +273,8 @@ impl Candidates<'_, '_> {
             }
             planned += new.len();
         }
-        fit.iter()
-            .filter_map(|&at| self.candidates[at].task)
-            .all(|id| self.draft.results.ended(&id).is_some())
+        let mut tasks = fit.iter().filter_map(|&at| self.candidates[at].task);
+        wait_until(tasks.all(|id| self.draft.results.ended(&id).is_some()))
     }
 
     /// How many of the chosen trainings may start if the budget is in hours: initially as many as run in parallel, then

@@ -17,6 +17,7 @@ mod design;
 #[cfg(test)]
 pub(super) mod examples;
 mod grid;
+pub(crate) mod method;
 mod model;
 mod recommended;
 pub(crate) mod spec;

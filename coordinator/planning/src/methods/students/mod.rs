@@ -11,6 +11,8 @@
 pub(crate) mod estimate;
 #[cfg(test)]
 pub(super) mod examples;
+mod forecast;
+pub(crate) mod method;
 pub mod predict;
 pub(crate) mod price;
 pub(crate) mod proof;
@@ -21,6 +23,7 @@ pub(crate) mod spec;
 
 use crate::confirm::cascade::WORTHWHILE;
 use crate::confirm::recall::{ClassCheck, Protection, Recall};
+use crate::findings::Findings;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::{Answer, Model};
@@ -448,5 +451,21 @@ impl Speedup {
             return Err(why);
         }
         Ok(best)
+    }
+}
+
+impl Findings {
+    /// The result of a search for a faster model, once it has ended.
+    pub fn faster(&self) -> Option<&Speedup> {
+        self.own.get()
+    }
+
+    pub fn faster_mut(&mut self) -> Option<&mut Speedup> {
+        self.own.get_mut()
+    }
+
+    /// Its estimate until then.
+    pub fn best_so_far(&self) -> Option<&BestSoFar> {
+        self.own.get()
     }
 }

@@ -20,7 +20,7 @@ use crate::methods::students::price::Usage;
 use crate::methods::students::proof::sequence;
 use crate::methods::students::sample::Path;
 use crate::methods::students::{Earlier, Faster, TriedVariant};
-use crate::plan::confirm::{Pending, all, both};
+use crate::plan::pending::{Pending, all, both};
 use measure::measure;
 use speedup::{CHANGES_PER_LOSS, Steps};
 use tasks::{Trials, flat, optional};
@@ -182,7 +182,7 @@ impl<'a> Finalists<'a> {
                 found.take_times(measured);
             }
         }
-        runner.confirming.draft.findings.faster = Some(found);
+        runner.confirming.draft.findings.own.set(found);
         Ok(())
     }
 }

@@ -98,7 +98,7 @@ fn scenarios(example: &Example) -> Vec<String> {
 /// Fails about one in so many tasks.
 fn failing<const ONE_IN: u8>(task: &Task) -> Option<Outcome> {
     let byte = u8::from_str_radix(&task.id().to_string()[..2], 16).unwrap();
-    made_up(task).filter(|_| byte % ONE_IN > 0)
+    made_up(task).filter(|_| !byte.is_multiple_of(ONE_IN))
 }
 
 fn amendments(run: &Run, last: &Plan) -> Vec<Amendment> {
@@ -174,8 +174,8 @@ fn finished(name: &str, run: &mut Run) -> String {
         forecasts.push(json!([
             seconds(forecast),
             plan.counts(),
-            plan.chain_expected,
-            plan.chain_complete
+            plan.chain_expected(),
+            plan.chain_complete()
         ]));
     });
     format!(

@@ -1,5 +1,8 @@
 //! The state and results of a search over hyper-parameters, as shown to users.
 
+use super::settings::at_point;
+use crate::build::Build;
+use crate::findings::Findings;
 use crate::performance::is_better_than_guessing;
 use crate::search::{
     Algorithm, Budget, Chapter, End, Epochs, HyperSearch, Parameters, Point, Trial, TrialId, Unfolded, levels,
@@ -7,6 +10,7 @@ use crate::search::{
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{EpochPoint, TaskId, Trained};
+use imgcalc_shared::training::Hyper;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -263,5 +267,33 @@ impl std::fmt::Display for TrialStatus {
             TrialStatus::Failed => "failed",
             TrialStatus::Done => "done",
         })
+    }
+}
+
+impl Findings {
+    /// The search over hyper-parameters, once it has started.
+    pub fn hyper(&self) -> Option<&SearchFound> {
+        self.own.get()
+    }
+}
+
+/// These hyper-parameters with the point of the best trial, if there is one. The epochs stay.
+pub(crate) fn with_best_trial(build: &Build, own: Hyper, trials: &SearchFacts) -> Hyper {
+    let epochs = own.epochs;
+    // The point was validated against the search's number of epochs, so its warm-up may be longer than this training.
+    let longest = Hyper {
+        epochs: epochs.max(trials.epochs.max),
+        ..own.clone()
+    };
+    // `at_point` cannot fail: a spec whose points give invalid hyper-parameters is refused.
+    let Some(Ok(hyper)) = trials.best.as_ref().map(|best| at_point(&longest, &best.point)) else {
+        return own;
+    };
+    let fits = hyper.warmup_epochs < epochs;
+    Hyper {
+        epochs,
+        warmup_epochs: if fits { hyper.warmup_epochs } else { epochs / 2 },
+        augment: hyper.augment.in_format(trials.format, build.size),
+        ..hyper
     }
 }

@@ -3,5 +3,11 @@
 #[cfg(test)]
 pub(super) mod examples;
 pub(crate) mod findings;
+mod forecast;
+pub(crate) mod method;
 pub(crate) mod plan;
 pub(crate) mod settings;
+
+/// Assumed number of trials in a search whose budget is in hours, since the real number is not known in
+/// advance.
+pub const TRIALS_GUESSED: u32 = 81;

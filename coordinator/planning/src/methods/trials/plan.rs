@@ -4,12 +4,13 @@
 //! therefore plan the same trials. [`Trials`] continues the replay, so that even in a long search, a new result costs
 //! only the decisions that follow from it.
 
-use crate::build::{Build, BuildId};
-use crate::explore::{Findings, SearchFound, TrialContext};
-use crate::methods::chain::rounds::Chain;
-use crate::methods::formats::searched_format::{TrialFormat, trial_format};
+use crate::build::BuildId;
+use crate::explore::{SearchFound, TrialContext};
+use crate::methods::formats::nothing_learned;
+use crate::methods::formats::searched_format::searched_format;
 use crate::plan::draft::Draft;
-use crate::plan::{Planned, Results, Stage, nothing_learned};
+use crate::plan::pending::{Pending, wait_until};
+use crate::plan::{Planned, Results, Resumable, Stage};
 use crate::search::{
     Decision, Ended as TrialEnded, HyperSearch, Point, Report, Search, Slots, TrialId, Unfolded, at_point,
 };
@@ -21,7 +22,7 @@ use std::sync::Arc;
 
 /// A search over hyper-parameters up to its latest known result.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Trials {
+struct Trials {
     search: Search,
     slots: Slots,
     legs: Legs,
@@ -45,30 +46,20 @@ struct Legs {
     trainings: BTreeMap<(TrialId, u32), TaskId>,
 }
 
-/// Plans the trials decided on so far. Returns whether the search is complete, and the search if it is running.
-/// If the spec names no format, the search waits for the chain. If nets are searched too, it waits for the best
-/// net.
-pub(crate) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bool, Option<Trials>) {
+/// Plans the trials decided on so far. If the spec names no format, the search waits for the chain. Any search over nets must have ended.
+pub(super) fn plan(draft: &mut Draft, search: &HyperSearch) -> Result<(), Pending> {
     let build = draft.build;
-    let Some(search) = &build.hyper_search() else {
-        return (true, None);
-    };
-    if !nets_complete {
-        return (false, None);
-    }
     let time_us = search
         .time
         .and_then(|time| time.us(&draft.findings.references(build)));
     // The best net is known to be fast enough only on the format that it was found on.
     let follows_nets = build.compares_recipes() && search.time.is_none();
-    let nets = draft.findings.nets.as_ref().filter(|_| follows_nets);
+    let nets = draft.findings.nets().filter(|_| follows_nets);
     let named = search.format.or(nets.map(|nets| nets.format));
-    let format = match trial_format(draft, chain, "hyper-parameters", named, time_us) {
-        TrialFormat::Waits => return (false, None),
-        TrialFormat::Missing => return (true, None),
-        TrialFormat::Known(format) => format,
+    let Some(format) = searched_format(draft, "hyper-parameters", named, time_us)? else {
+        return Ok(());
     };
-    let best = draft.findings.nets.as_ref().and_then(|nets| nets.best());
+    let best = draft.findings.nets().and_then(|nets| nets.best());
     let mut hyper = search.base(&build.scratch);
     hyper.batch_size = draft.findings.batch.unwrap_or(hyper.batch_size);
     let template = TrainTask {
@@ -87,14 +78,14 @@ pub(crate) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
     run(draft, search, template, format, time_us)
 }
 
-/// Plans the trials of a search that are trained like `template`, which reads `format`. Returns the same as [`plan`].
+/// Plans the trials of a search that are trained like `template`, which reads `format`.
 pub(crate) fn run(
     draft: &mut Draft,
     search: &HyperSearch,
     template: TrainTask,
     format: Format,
     time_us: Option<f64>,
-) -> (bool, Option<Trials>) {
+) -> Result<(), Pending> {
     let build = draft.build;
     let columns = if build.joint.is_some() {
         draft.columns_of(format)
@@ -143,14 +134,16 @@ pub(crate) fn run(
             .missing
             .push(format!("the search over hyper-parameters: {why}"));
     }
-    draft.findings.hyper = Some(found);
-    (complete, (!complete).then_some(trials))
+    draft.findings.own.set(found);
+    if !complete {
+        draft.resumable = Some(Box::new(trials));
+    }
+    wait_until(complete)
 }
 
-impl Trials {
-    /// Continues the search with the results that have arrived since the last call. Returns the newly planned
-    /// trainings, in order. Trials at the same point share one training, which is then listed for each of them.
-    pub fn resume(&mut self, results: &dyn Results) -> Vec<Planned> {
+impl Resumable for Trials {
+    /// Trials at the same point share one training.
+    fn resume(&mut self, results: &dyn Results) -> Vec<Planned> {
         let Trials {
             search,
             slots,
@@ -167,14 +160,16 @@ impl Trials {
         planned
     }
 
-    /// Whether the search is complete. It continues only if its budget is raised.
-    pub fn is_over(&self) -> bool {
+    fn is_over(&self) -> bool {
         self.unfolded.is_over
     }
 
-    /// Number of trials that the budget still allows; 0 if it does not limit trainings.
-    pub fn unknown(&self) -> usize {
-        unknown_after(&self.search, self.unfolded.history.started() as usize)
+    fn unplanned(&self) -> usize {
+        super::forecast::trials_after(&self.search, self.unfolded.history.started() as usize)
+    }
+
+    fn duplicate(&self) -> Box<dyn Resumable> {
+        Box::new(self.clone())
     }
 }
 
@@ -242,21 +237,4 @@ fn reports(trained: &Trained, after: u32) -> Vec<Report> {
             score: point.accuracy,
         })
         .collect()
-}
-
-/// Number of trials that the budget still allows; 0 if it does not limit trainings.
-pub(crate) fn unknown(build: &Build, findings: &Findings) -> usize {
-    match (build.hyper_search(), &findings.hyper) {
-        // Its trials are limited by their epochs.
-        _ if build.joint.is_some() => 0,
-        (Some(search), None) => unknown_after(&search.search, 0),
-        (Some(search), Some(found)) if !found.facts.is_over => {
-            unknown_after(&search.search, found.facts.trials.len())
-        }
-        _ => 0,
-    }
-}
-
-fn unknown_after(search: &Search, started: usize) -> usize {
-    (search.budget.trainings.unwrap_or(0) as usize).saturating_sub(started)
 }

@@ -1,15 +1,13 @@
 //! The formats and the ordinary files that the confirmation of a build chooses from.
 
-use super::{Confirming, Pending, all};
-use crate::confirm::Goal;
+use super::Confirming;
 use crate::confirm::curve::{line, spans};
 use crate::confirm::field::{Candidate, Field, Ranking, Set};
-use crate::methods::design::Estimate;
-use crate::methods::embedding::ranked_for_bytes;
+use crate::plan::pending::{Pending, all};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
 use imgcalc_shared::release::Release;
-use imgcalc_shared::task::{Encoding, Files, ImageBytes, Input, Outcome, SizesTask, Storage, Task};
+use imgcalc_shared::task::{Encoding, Files, ImageBytes, Outcome, SizesTask, Storage, Task};
 
 /// Maximum size of the pixels that are in memory while bytes are counted.
 const PIXEL_BYTES_MAX: usize = 256 << 20;
@@ -19,80 +17,8 @@ const ACCESS_SHARE: f64 = 0.1;
 pub(crate) const HOPELESS: f64 = 0.1;
 
 impl<'a> Confirming<'_, 'a> {
-    pub(crate) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
-        let (build, findings) = (self.draft.build, &self.draft.findings);
-        let next_round = self.draft.confirmed_before.ok_or(Pending::Waits)?;
-        if build.design.is_some() {
-            return self.scored(|name| name.format().is_some());
-        }
-        let links = findings.chain.iter().filter(|link| link.round < next_round);
-        let trained = Vec::from_iter(links.map(|link| (link.link.format, link.trained.accuracy)));
-        let model = build.performance_model(&trained, build.images.validation);
-        let estimated = |&format: &Format| {
-            let measured = trained
-                .iter()
-                .find(|(one, _)| *one == format)
-                .map(|(_, accuracy)| *accuracy);
-            let estimate = measured.or_else(|| Some(model.as_ref()?.predict(format).accuracy));
-            Some((self.candidate(format)?, estimate))
-        };
-        // Without any training, only the embedding says which formats are worth trying.
-        if let Some(walk) = &findings.embedding
-            && trained.is_empty()
-            && build.search_rules() >= Release::V0_3
-        {
-            if self.request.goal == Goal::Bytes && build.search_rules() >= Release::V0_5 {
-                let mut answers =
-                    Vec::from_iter(ranked_for_bytes(&walk.to_densest).iter().filter_map(estimated));
-                // A format answers some budget only if it is smaller than all better ones.
-                answers.dedup_by(|(worse, _), (better, _)| worse.bytes >= better.bytes);
-                return Ok(answers);
-            }
-            return Ok(walk
-                .steps
-                .iter()
-                .map(|step| &step.format)
-                .filter_map(estimated)
-                .collect());
-        }
-        Ok(self.draft.feasible.iter().filter_map(estimated).collect())
-    }
-
-    /// What a design has scored: either formats or files.
-    pub(crate) fn scored(
-        &self,
-        is_wanted: impl Fn(Storage) -> bool,
-    ) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
-        self.draft.confirmed_before.ok_or(Pending::Waits)?;
-        let estimated = |one: &Estimate| {
-            let (bytes, confidence) = (one.scores.bytes, Some(one.scores.confidence));
-            match one.name.input() {
-                Input::Format(format) => Some((
-                    Candidate {
-                        bytes,
-                        ..self.candidate(format)?
-                    },
-                    confidence,
-                )),
-                Input::Encoded(encoding) => Some((Candidate::of_files(encoding, bytes), confidence)),
-                Input::Pixels => None,
-            }
-        };
-        let all = self
-            .draft
-            .findings
-            .design
-            .iter()
-            .flat_map(|design| &design.scored);
-        let wanted = all
-            .filter(|one| is_wanted(one.name))
-            .filter_map(estimated)
-            .collect();
-        Ok(wanted)
-    }
-
     /// The formats that the user has named, the most expensive first.
-    pub(super) fn named(&self) -> Vec<Storage> {
+    pub(crate) fn named(&self) -> Vec<Storage> {
         let mut named = Vec::from_iter(
             self.request
                 .formats
@@ -129,7 +55,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// The bytes per image of each storage, counted on up to this many images.
-    pub(super) fn bytes(&mut self, storages: Vec<Storage>, images: u32) -> Result<&'a [ImageBytes], Pending> {
+    pub(crate) fn bytes(&mut self, storages: Vec<Storage>, images: u32) -> Result<&'a [ImageBytes], Pending> {
         let build = self.draft.build;
         let fitting = (PIXEL_BYTES_MAX / build.pixel_shape().values()).max(1);
         let task = Task::Sizes(SizesTask {
@@ -143,7 +69,8 @@ impl<'a> Confirming<'_, 'a> {
         }
     }
 
-    fn candidate(&self, format: Format) -> Option<Candidate> {
+    /// A format with its costs; `None` if it has no profile.
+    pub(crate) fn candidate(&self, format: Format) -> Option<Candidate> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         // A factor between two of the build's has no profile, so the next finer one stands in.
         let factor = |format: Format| f64::from(format.quant().factor());
@@ -201,7 +128,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// The share of reading and decoding in the time of the format with the largest input.
-    pub(super) fn access_share(&self) -> f64 {
+    pub(crate) fn access_share(&self) -> f64 {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         let share = |(&format, access): (&Format, &AccessProfile)| {
             let access_us = access.batch.read.median_us + access.batch.decode.median_us;

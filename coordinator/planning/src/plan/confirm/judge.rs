@@ -1,6 +1,6 @@
 //! The last step of a confirmation: measures the costs of the finalists, and puts the result together.
 
-use super::{Confirming, Finalists, Nets, Pending, Sides, all};
+use super::{Confirming, Finalists, Nets, Sides};
 use crate::confirm::Goal;
 use crate::confirm::curve::{EqualAccuracy, line};
 use crate::confirm::field::nearly_lossless;
@@ -10,11 +10,12 @@ use crate::confirm::recall::ClassCheck;
 use crate::confirm::result::{
     BestGuess, Comparison, Confirmation, Contender, Decision, Speed, Winner, beats_guessing, compare, protect,
 };
+use crate::plan::pending::{Pending, all};
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::release::Release;
-use imgcalc_shared::task::{Answers, Files, ImageBytes, Storage};
+use imgcalc_shared::task::{Answers, ImageBytes, Storage};
 use std::collections::BTreeSet;
 
 /// Bytes are counted on images with this many pixels together, or on a row group if that has fewer.
@@ -25,6 +26,8 @@ const COUNTED_IMAGES_MIN: u32 = 64;
 /// What only a model's finalist has.
 #[derive(Default)]
 pub(crate) struct OfModel {
+    /// That of a typical image in ordinary files, which is not that of the model's input.
+    pub(crate) size: Option<Size>,
     /// [`Contender::input_bytes`] as a share of the bytes.
     pub(crate) input_share: Option<f64>,
     pub(crate) classes: Option<ClassCheck>,
@@ -112,15 +115,10 @@ impl Confirming<'_, '_> {
             let shape = build.stored_shape(nets.storage);
             Contender {
                 name: nets.storage,
-                size: match nets.storage {
-                    Storage::Files(Files::Encoded(encoding)) if let Some(setup) = &build.model => {
-                        encoding.rounded_up(self.typical_file(&setup.model))
-                    }
-                    _ => Size {
-                        height: shape.height.into(),
-                        width: shape.width.into(),
-                    },
-                },
+                size: of_model(nets.storage).size.unwrap_or(Size {
+                    height: shape.height.into(),
+                    width: shape.width.into(),
+                }),
                 accuracy: Score::of(&answers, request.measure).accuracy,
                 beats_guessing: request.counts_changes()
                     || beats_guessing(&answers, request.measure, request.images.total()),
@@ -159,7 +157,7 @@ impl Confirming<'_, '_> {
             unequal_classes: is_unequal && request.measure.is_plain(),
             seeds: request.seeds,
             epochs: build.confirm_epochs(),
-            shared_epochs: build.design.as_ref().map(|_| build.scratch.epochs),
+            shared_epochs: build.facts().fine_tunes.then_some(build.scratch.epochs),
             train_images: build.images.train,
             hardware: crate::build::plain_class(build.confirming_class()).into(),
             size: build.size,
@@ -242,7 +240,7 @@ impl Confirming<'_, '_> {
             // A coarse search also tries kinds of files that turn out worse, and they would make the best kind look bad.
             let kind = nets
                 .last()
-                .filter(|nets| nets.storage.format().is_none() && self.draft.build.design.is_none())
+                .filter(|nets| nets.storage.format().is_none() && !self.draft.build.facts().fine_tunes)
                 .map(|nets| line(nets.storage));
             let on_curve = tried
                 .iter()

@@ -1,15 +1,15 @@
 //! The searches among formats and among ordinary files, on ladders without gaps.
 
+use super::Confirming;
 use super::fields::HOPELESS;
-use super::{Confirming, Pending, design};
 use crate::confirm::curve::line;
 use crate::confirm::field::{Candidate, rival_files};
 use crate::confirm::ladder::{bisect, rungs};
 use crate::confirm::result::Avif;
 use crate::confirm::search::{Searched, search};
 use crate::confirm::{CLOSING_TRAININGS, Goal, Reference};
-use crate::methods::design::{Design, Estimate};
-use imgcalc_shared::task::{Codec, Encoding, Input};
+use crate::plan::pending::Pending;
+use imgcalc_shared::task::{Codec, Encoding, Input, Scores, Storage};
 
 /// Number of images on which files without scores are measured, to put them in order.
 const ORDERING_IMAGES: u32 = 16;
@@ -18,8 +18,8 @@ const ORDERING_IMAGES: u32 = 16;
 const DECODING_SHARE: f64 = 0.05;
 
 impl Confirming<'_, '_> {
-    pub(super) fn bisect_formats(&mut self) -> Result<Searched, Pending> {
-        let estimated = self.estimated_formats()?.into_iter();
+    pub(crate) fn bisect_formats(&mut self) -> Result<Searched, Pending> {
+        let estimated = self.draft.build.method().candidates().formats(self)?.into_iter();
         Ok(self.bisect(
             estimated
                 .map(|(format, estimate)| (format, estimate.unwrap_or(0.0)))
@@ -27,12 +27,9 @@ impl Confirming<'_, '_> {
         ))
     }
 
-    pub(super) fn bisect_files(&mut self, terms: Reference) -> Result<Searched, Pending> {
+    pub(crate) fn bisect_files(&mut self, terms: Reference) -> Result<Searched, Pending> {
         let build = self.draft.build;
-        // A design profiles more formats while it runs.
-        if build.design.is_some() {
-            self.draft.confirmed_before.ok_or(Pending::Waits)?;
-        }
+        let scored = build.method().candidates().files(self.draft, terms)?;
         let only_jpeg = self.request.goal == Goal::Time && self.access_share() >= DECODING_SHARE;
         let competes = |encoding: &Encoding| !only_jpeg || encoding.codec.is_fast();
         let avif = |is_among_them: bool| match (only_jpeg, is_among_them) {
@@ -40,31 +37,21 @@ impl Confirming<'_, '_> {
             (false, true) => Avif::Compared,
             (false, false) => Avif::NotCompared,
         };
-        let Some(built) = &build.design else {
+        let Some(scored) = scored else {
             let mut sizes = rival_files(build.channels, terms.has_avif);
             sizes.iter_mut().for_each(|encodings| encodings.retain(competes));
             self.avif = avif(terms.has_avif);
             return self.search_unscored(sizes);
         };
-        let wanted = Design {
-            has_strong_rivals: true,
-            has_avif: terms.has_avif,
-            ..built.clone()
-        };
-        let scored = match &self.draft.findings.design {
-            Some(facts) if wanted == *built => facts.scored.clone(),
-            _ => design::scores_of_files(self.draft, &wanted).ok_or(Pending::Waits)?,
-        };
         self.avif = avif(
             scored
                 .iter()
-                .any(|one| one.name.input().codec().is_some_and(Codec::is_avif)),
+                .any(|(name, _)| name.input().codec().is_some_and(Codec::is_avif)),
         );
-        let estimated = |one: &Estimate| match one.name.input() {
-            Input::Encoded(encoding) if competes(&encoding) => Some((
-                Candidate::of_files(encoding, one.scores.bytes),
-                one.scores.confidence,
-            )),
+        let estimated = |(name, scores): &(Storage, Scores)| match name.input() {
+            Input::Encoded(encoding) if competes(&encoding) => {
+                Some((Candidate::of_files(encoding, scores.bytes), scores.confidence))
+            }
             _ => None,
         };
         Ok(self.bisect(scored.iter().filter_map(estimated).collect()))

@@ -1,22 +1,23 @@
 //! Times the reference and the finalists of a confirmation, and explains their speed-ups.
 
-use super::{Confirming, Pending};
+use super::Confirming;
 use crate::confirm::gain::{SpeedupParts, WrongReference, is_distorted, median_ratio};
 use crate::confirm::result::Confirmation;
+use crate::plan::pending::Pending;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{AlternatingTask, FinalistTimes, Outcome, Storage, Task};
 
-pub(super) struct Times<'a> {
+pub(crate) struct Times<'a> {
     /// The reference first, and then each finalist.
-    pub(super) rows: &'a [Vec<InferenceTime>],
+    pub(crate) rows: &'a [Vec<InferenceTime>],
     /// `None` before version 0.5.0.
     details: Option<&'a FinalistTimes>,
 }
 
 impl<'a> Confirming<'_, 'a> {
     /// The first storage is the reference.
-    pub(super) fn times(&mut self, storages: Vec<Storage>) -> Result<Times<'a>, Pending> {
+    pub(crate) fn times(&mut self, storages: Vec<Storage>) -> Result<Times<'a>, Pending> {
         let build = self.draft.build;
         let count = storages.len();
         let task = Task::ProfileAlternating(AlternatingTask {
@@ -41,7 +42,7 @@ impl<'a> Confirming<'_, 'a> {
 
 impl Times<'_> {
     /// Adds the parts of each speed-up, or else what is wrong with the reference.
-    pub(super) fn explain(&self, found: &mut Confirmation) {
+    pub(crate) fn explain(&self, found: &mut Confirmation) {
         let reference = found.reference.speed;
         let Some(details) = self.details else {
             if found

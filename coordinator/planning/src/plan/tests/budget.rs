@@ -17,6 +17,7 @@ fn is_cut_short_and_continues(build: &Build, share: f64) -> Plan {
     let mut run = Run::new(build);
     let cut = run.within(share * whole.seconds);
     run.assert_answer(&cut);
+    assert_eq!(cut.counts().0, cut.counts().1);
     assert!(cut.left_out(&run.build).is_some());
     assert!(
         run.seconds > 0.35 * share * whole.seconds,
@@ -28,10 +29,11 @@ fn is_cut_short_and_continues(build: &Build, share: f64) -> Plan {
     let before_raise = run.build.clone();
     let raised = run.within(1e9);
     run.assert_answer(&raised);
+    assert_eq!(raised.counts().0, raised.counts().1);
     assert_eq!(raised.left_out(&run.build), None);
     assert!(run.seconds < 1.5 * whole.seconds);
     let late = plan(&before_raise, &run.results).findings;
-    assert_eq!(late.chain, cut.findings.chain);
+    assert_eq!(late.chain().links, cut.findings.chain().links);
     assert_eq!(late.confirmation, cut.findings.confirmation);
     cut
 }
@@ -73,7 +75,7 @@ fn a_sensitivity_analysis_keeps_its_budget() {
 fn a_search_over_nets_keeps_its_budget() {
     let build = with_short_chain(testing::over_nets(NetAlgorithm::Random {}));
     let cut = is_cut_short_and_continues(&build, 0.85);
-    let nets = cut.findings.nets.unwrap();
+    let nets = cut.findings.nets().cloned().unwrap();
     assert!(nets.best.is_some() && nets.candidates.iter().all(|net| !net.failed));
 }
 
@@ -81,7 +83,7 @@ fn a_search_over_nets_keeps_its_budget() {
 fn a_search_over_hyper_parameters_keeps_its_budget() {
     let build = with_short_chain(testing::searching(Algorithm::Random {}, None));
     let cut = is_cut_short_and_continues(&confirmed(build), 0.8);
-    let trials = cut.findings.hyper.unwrap().facts;
+    let trials = cut.findings.hyper().cloned().unwrap().facts;
     assert!(trials.is_over && trials.best.is_some());
 }
 

@@ -150,7 +150,7 @@ fn students_keep_their_epochs_and_the_result_is_timed_on_one_class() {
             )
         };
         assert_eq!(classes(&plan, is_result), [OTHER].into());
-        assert_eq!(plan.findings.faster.unwrap().hardware, OTHER);
+        assert_eq!(plan.findings.faster().cloned().unwrap().hardware, OTHER);
     }
 }
 

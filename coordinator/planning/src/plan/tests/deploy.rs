@@ -26,7 +26,7 @@ fn a_later_refinement_does_not_repeat_a_final_training() {
     let mut build = build();
     let (plan, _) = run(&build, |_| 0, |_| false);
     let trained = plan.chosen_formats();
-    let buckets = plan.findings.buckets.unwrap();
+    let buckets = plan.findings.chain().buckets.as_ref().unwrap();
     let mut untrained = buckets
         .formats(0)
         .iter()
@@ -64,7 +64,7 @@ fn a_final_training_with_fewer_epochs_than_a_trial_uses_what_the_search_found() 
         train: None
     }));
     let (plan, _) = run(&build, |_| 0, |_| false);
-    let best = plan.findings.hyper.unwrap().facts.best.unwrap();
+    let best = plan.findings.hyper().cloned().unwrap().facts.best.unwrap();
     let hyper = final_training(&build).hyper;
     assert_eq!(Value::Real(hyper.learning_rate), best.point.0["learning_rate"]);
     assert_eq!((hyper.epochs, hyper.warmup_epochs), (4, 2));

@@ -36,7 +36,7 @@ fn trainings(plan: &Plan) -> impl Iterator<Item = &TrainTask> {
 fn the_reference_sees_only_pixels_and_takes_as_many_steps_as_any_finalist() {
     let build = confirmed();
     let (plan, _) = run(&build, |_| 0, |_| false);
-    let (answer, facts) = (plan.answer(&build), plan.findings.design.as_ref().unwrap());
+    let (answer, facts) = (plan.answer(&build), plan.findings.design().unwrap());
     assert!(
         plan.complete && answer.missing.is_empty() && answer.confirmation.is_some(),
         "{:?}",
@@ -244,7 +244,7 @@ fn early_nets_have_as_many_training_steps_as_the_reference() {
     assert_eq!(members.map(history), [history(training); 2]);
     assert_eq!(
         task(members[0]).start.parent(),
-        plan.findings.design.as_ref().map(|design| design.shared_net)
+        plan.findings.design().map(|design| design.shared_net)
     );
 }
 

@@ -15,7 +15,7 @@ use proptest::prelude::{prop, proptest};
 use proptest::test_runner::Config;
 
 fn walk(plan: &Plan) -> &EmbeddingFacts {
-    plan.findings.embedding.as_ref().unwrap()
+    plan.findings.embedding().unwrap()
 }
 
 fn formats(facts: &EmbeddingFacts) -> Vec<Format> {
@@ -37,13 +37,19 @@ fn every_bucket_of_time_has_a_recommended_format_and_all_of_them_are_trained() {
         "{visited:?}"
     );
     assert!(facts.steps.is_sorted_by(|a, b| a.time_us >= b.time_us));
-    let mut trained: Vec<Format> = plan.findings.chain.iter().map(|link| link.link.format).collect();
+    let mut trained: Vec<Format> = plan
+        .findings
+        .chain()
+        .links
+        .iter()
+        .map(|link| link.link.format)
+        .collect();
     let mut recommended = formats(facts);
     trained.sort();
     recommended.sort();
     assert_eq!(trained, recommended);
-    assert!(plan.findings.chain.iter().all(|link| link.round == 1));
-    assert_eq!(plan.chain_expected, trained.len() + 1, "with the control");
+    assert!(plan.findings.chain().links.iter().all(|link| link.round == 1));
+    assert_eq!(plan.chain_expected(), trained.len() + 1, "with the control");
     let answer = plan.answer(&build);
     assert_eq!(answer.embedding.as_ref(), Some(facts));
 }
@@ -74,7 +80,7 @@ fn a_search_trains_on_a_format_that_the_walk_recommends() {
         };
         let (plan, _) = run(&build, |_| 0, |_| false);
         assert!(plan.complete);
-        let format = plan.findings.hyper.as_ref().unwrap().facts.format;
+        let format = plan.findings.hyper().unwrap().facts.format;
         assert!(formats(walk(&plan)).contains(&format), "{format}");
     }
 }
@@ -82,7 +88,7 @@ fn a_search_trains_on_a_format_that_the_walk_recommends() {
 #[test]
 fn an_embedding_that_fails_for_good_ends_the_build_and_is_named() {
     let (plan, _) = run(&embedding(true), |_| 0, |task| matches!(task, Task::Embed(_)));
-    assert!(plan.complete && plan.findings.embedding.is_none());
+    assert!(plan.complete && plan.findings.embedding().is_none());
     assert_eq!(plan.findings.missing, ["the embedding of formats"]);
 }
 
@@ -169,9 +175,17 @@ fn the_embedding_and_the_chain_start_together_and_share_one_answer() {
         let build = with_chain(verify);
         let (both, mut results) = run(&build, |_| 0, |_| false);
         assert!(both.complete);
-        assert!(both.findings.chain.starts_with(&chain_alone.findings.chain));
-        assert_eq!(both.findings.control, chain_alone.findings.control);
-        assert_eq!(both.chain_expected, both.progress(Stage::Chain).1);
+        assert!(
+            both.findings
+                .chain()
+                .links
+                .starts_with(&chain_alone.findings.chain().links)
+        );
+        assert_eq!(
+            both.findings.chain().control,
+            chain_alone.findings.chain().control
+        );
+        assert_eq!(both.chain_expected(), both.progress(Stage::Chain).1);
         let mut expected = chain_alone.chosen_formats();
         if verify {
             expected.extend(formats(walk(&both)));

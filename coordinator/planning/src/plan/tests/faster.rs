@@ -62,7 +62,7 @@ fn in_a_stored_build_students_see_no_tested_image_and_labels_repeat_no_work() {
             .iter()
             .any(|one| matches!(one.task.start(), Start::Weights(_)))
     );
-    let found = plan.findings.faster.unwrap();
+    let found = plan.findings.faster().cloned().unwrap();
     assert_eq!(
         found.students.iter().filter(|one| one.net_us.is_none()).count(),
         6
@@ -87,7 +87,8 @@ fn in_a_stored_build_students_see_no_tested_image_and_labels_repeat_no_work() {
         build.model.as_mut().unwrap().faster.as_mut().unwrap().labels = labels.collect();
         let again = crate::plan::plan(&build, &crate::plan::testing::ended(&results))
             .findings
-            .faster
+            .faster()
+            .cloned()
             .unwrap();
         assert_eq!(
             (again.best.unwrap().on_source.speedup, again.disputed.len()),
@@ -104,7 +105,7 @@ fn the_search_goes_on_without_students_that_fail() {
         |ready| ready - 1,
         |task| made_up(task).filter(|_| !matches!(task, Task::Train(_))),
     );
-    let found = plan.findings.faster.unwrap();
+    let found = plan.findings.faster().cloned().unwrap();
     assert_eq!(found.left_out.len(), 1);
     assert_eq!(found.best.unwrap().steps[0].name, "your model in int8");
 }
@@ -114,7 +115,8 @@ fn too_few_images_prove_nothing() {
     let found = run_with(&resolved(SPEC, 200, &["x"]).unwrap(), |_| 0, made_up)
         .0
         .findings
-        .faster
+        .faster()
+        .cloned()
         .unwrap();
     assert!(found.best.is_none() && found.expected > 5.0);
 }

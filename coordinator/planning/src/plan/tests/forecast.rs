@@ -78,7 +78,7 @@ fn after_a_tenth_of_a_build_its_total_is_known_within_a_factor_of_two() {
         let mut estimates = Vec::new();
         let real = run(&build, slowness, |plan, results, spent| {
             let forecast = Forecast::of(&build, plan, results);
-            assert_eq!(forecast.is_some(), plan.findings.buckets.is_some());
+            assert_eq!(forecast.is_some(), plan.findings.chain().buckets.is_some());
             estimates.extend(forecast.map(|forecast| (spent, spent + forecast.total_seconds())));
         });
         assert_eq!(estimates.last(), Some(&(real, real)));

@@ -263,7 +263,7 @@ fn a_truncated_net_competes_with_the_weights_and_settings_of_the_spec() {
         let used = found.recipes.unwrap().used;
         assert_eq!(used.found_net.unwrap(), "truncated resnet18 with stride 8");
         let plan = run.finish();
-        let nets = plan.findings.nets.as_ref().unwrap();
+        let nets = plan.findings.nets().unwrap();
         let searched = nets.candidates.iter().filter_map(|candidate| candidate.task);
         for id in searched.chain([used.task, found.rival.unwrap().task]) {
             let task = training(&plan, id);
@@ -357,10 +357,11 @@ fn if_the_searches_leave_nothing_the_winner_keeps_the_training_that_it_had_there
     let mut run = Run::new(QUARTER, Some(900.0));
     run.slowness = 6.0;
     let findings = run.finish().findings;
-    let winner = Some(findings.confirmation.unwrap().format.task);
+    let winner = Some(findings.confirmation.as_ref().unwrap().format.task);
     assert!(
         findings
-            .nets
+            .nets()
+            .cloned()
             .unwrap()
             .candidates
             .iter()
@@ -428,7 +429,7 @@ fn without_a_time_the_fastest_detector_near_the_reference_is_tested_as_it_was_tr
     let mut run = Run::new(&format!("{DETECTOR}\n[search.joint]"), None);
     run.accuracy = |_| Some(0.9);
     let findings = run.finish().findings;
-    let nets = findings.nets.unwrap();
+    let nets = findings.nets().cloned().unwrap();
     let ranked = nets.ranked();
     assert!(
         ranked.len() > 1
@@ -502,7 +503,8 @@ fn a_search_over_nets_alone_gives_a_detector_other_backbones() {
     let (plan, _) = testing::run(&resolved(&fields).unwrap(), |_| 0, |_| false);
     let words: BTreeSet<String> = plan
         .findings
-        .nets
+        .nets()
+        .cloned()
         .unwrap()
         .ranked()
         .iter()

@@ -20,7 +20,7 @@ fn a_search_over_nets_stops_when_its_hours_are_used_up_and_continues_with_more()
         let trained = |build: &Build| {
             let (plan, _) = run(build, |_| 0, |_| false);
             assert!(plan.complete);
-            let facts = plan.findings.nets.unwrap();
+            let facts = plan.findings.nets().cloned().unwrap();
             assert!(facts.is_over);
             facts
                 .candidates
@@ -58,7 +58,7 @@ fn the_budget_limits_how_many_of_the_fast_enough_nets_are_trained() {
         let mut build = over_nets(algorithm);
         let (plan, results) = run(&build, |_| 0, |_| false);
         assert!(plan.complete && plan.findings.missing.is_empty(), "{algorithm:?}");
-        let facts = plan.findings.nets.clone().unwrap();
+        let facts = plan.findings.nets().cloned().unwrap();
         assert_eq!((facts.measured, facts.fit, facts.candidates.len()), (20, 20, 20));
         let trained = facts
             .candidates
@@ -79,7 +79,7 @@ fn the_budget_limits_how_many_of_the_fast_enough_nets_are_trained() {
         times.sort_by(f64::total_cmp);
         build.search_nets.as_mut().unwrap().time = Some(TimeBudget::Micros(times[9]));
         let (plan, _) = run(&build, |_| 1, |_| false);
-        let within = plan.findings.nets.unwrap();
+        let within = plan.findings.nets().cloned().unwrap();
         assert_eq!(
             within.fit,
             within
@@ -118,7 +118,10 @@ fn a_net_that_cannot_be_measured_adds_nothing_to_the_expected_tasks() {
         before.counts().1,
         last.counts().1 - last.progress(Stage::Confirm).1
     );
-    assert_eq!(before.findings.nets.unwrap().count(NetStatus::Failed), 1);
+    assert_eq!(
+        before.findings.nets().cloned().unwrap().count(NetStatus::Failed),
+        1
+    );
 }
 
 #[test]
@@ -135,7 +138,8 @@ fn if_no_net_is_fast_enough_the_fastest_is_named_and_none_is_trained() {
     );
     assert!(
         plan.findings
-            .nets
+            .nets()
+            .cloned()
             .unwrap()
             .candidates
             .iter()
@@ -151,7 +155,7 @@ fn hyper_parameters_are_searched_for_the_best_net() {
     };
     let (plan, _) = run(&build, |_| 0, |_| false);
     assert!(plan.complete);
-    let best = plan.findings.nets.as_ref().unwrap().best().unwrap().net.clone();
+    let best = plan.findings.nets().unwrap().best().unwrap().net.clone();
     assert!(
         trainings(&plan).all(|(task, ..)| matches!(task, Task::Train(TrainTask { net, .. }) if *net == best))
     );
@@ -163,8 +167,8 @@ fn a_final_training_of_an_earlier_release_uses_what_searches_found_on_its_format
     build.width = None;
     build.search_hyper = searching(Algorithm::Random {}, None).search_hyper;
     let (plan, _) = run(&build, |_| 0, |_| false);
-    let nets = plan.findings.nets.unwrap();
-    let hyper = plan.findings.hyper.unwrap().facts;
+    let nets = plan.findings.nets().cloned().unwrap();
+    let hyper = plan.findings.hyper().cloned().unwrap().facts;
     assert_eq!(nets.format, hyper.format);
     let other = plan
         .feasible

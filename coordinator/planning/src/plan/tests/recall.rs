@@ -9,7 +9,7 @@ use super::model::resolved;
 use crate::build::Build;
 use crate::confirm::recall::{Scope, images_needed};
 use crate::confirm::result::Decision;
-use crate::explore::Findings;
+use crate::findings::Findings;
 use crate::methods::students::Speedup;
 use crate::plan::testing::{outcome, run_with};
 
@@ -108,7 +108,7 @@ fn hidden(is_rare: impl Fn(u32) -> bool) -> impl Fn(u32) -> [Vec<u16>; 2] {
 }
 
 fn speedup(spec: &str, answers: impl Fn(u32) -> [Vec<u16>; 2]) -> Speedup {
-    findings(&build(spec), answers).faster.unwrap()
+    findings(&build(spec), answers).faster().cloned().unwrap()
 }
 
 #[test]
@@ -181,12 +181,18 @@ fn a_stored_build_s_students_leave_the_look_alikes_of_a_rare_class_to_the_model(
     // From 750 on, the images for choosing have none.
     for first in [0, 750] {
         let rare = || hidden(|image| image >= first && image % 200 == 0);
-        let found = findings(&released(build(STUDENT)), rare()).faster.unwrap();
+        let found = findings(&released(build(STUDENT)), rare())
+            .faster()
+            .cloned()
+            .unwrap();
         let best = found.best.unwrap();
         assert_eq!(best.deferred, [["a"]]);
         assert_eq!((best.steps[1].answers, best.on_source.changed), (0.105, 0.0));
         assert_eq!(found.obstacle.unwrap().lost, 15.0);
-        let summed = findings(&unmeasured(build(STUDENT)), rare()).faster.unwrap();
+        let summed = findings(&unmeasured(build(STUDENT)), rare())
+            .faster()
+            .cloned()
+            .unwrap();
         assert!((8.0..8.1).contains(&summed.best.unwrap().on_source.speedup));
 
         let former = speedup(&format!("{STUDENT}\nconfirm.protect = 'none'"), rare());
@@ -221,7 +227,8 @@ fn in_a_stored_build_a_class_that_students_mostly_see_is_watched_and_one_that_th
             }
         };
         findings_with(&released(build(STUDENT)), answers, doubt)
-            .faster
+            .faster()
+            .cloned()
             .unwrap()
             .best
             .unwrap()
@@ -266,7 +273,7 @@ fn int8_and_formats_that_lose_a_class_are_rejected_for_every_kind_that_has_class
                 findings(&build, hidden(|image| image >= 750 && image % 200 == 0))
             };
             assert_eq!(
-                of("faster.plain = []").faster.unwrap().best.is_some(),
+                of("faster.plain = []").faster().cloned().unwrap().best.is_some(),
                 holds,
                 "{kind:?}"
             );
@@ -292,7 +299,7 @@ fn either_side_of_a_single_label_can_be_the_rare_one() {
         setup.names.truncate(1);
         setup.width = 1;
         let answers = |image| [if image % 200 == 0 { &rare } else { &common }, &common].map(Vec::clone);
-        let found = findings(&build, answers).faster.unwrap();
+        let found = findings(&build, answers).faster().cloned().unwrap();
         assert_eq!(
             (found.best, found.obstacle.unwrap().of),
             (None, Scope::Class(name.into()))

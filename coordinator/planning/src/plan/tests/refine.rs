@@ -41,13 +41,19 @@ fn rounds(plan: &Plan) -> Vec<String> {
     let mut lines = Vec::new();
     let last = plan
         .findings
-        .chain
+        .chain()
+        .links
         .iter()
         .map(|link| link.round)
         .max()
         .unwrap_or(0);
     for round in 1..=last {
-        let links = plan.findings.chain.iter().filter(|link| link.round == round);
+        let links = plan
+            .findings
+            .chain()
+            .links
+            .iter()
+            .filter(|link| link.round == round);
         let formats: Vec<String> = links.map(|link| link.link.format.to_string()).collect();
         lines.push(format!("{round}: {}", formats.join(" ")));
     }
@@ -73,6 +79,7 @@ fn a_refinement_adds_a_round_after_the_chain_and_measures_its_bucket() {
     assert_eq!(new.len(), old.len() + 1);
     let mut inside = plan
         .findings
+        .chain()
         .buckets
         .as_ref()
         .unwrap()
@@ -102,7 +109,7 @@ fn a_refinement_adds_a_round_after_the_chain_and_measures_its_bucket() {
             .collect()
     };
     assert_ne!(predicted(&answer), predicted(&before));
-    assert_eq!(plan.chain_expected, 15 + facts.formats);
+    assert_eq!(plan.chain_expected(), 15 + facts.formats);
     assert_eq!(
         plan.progress(Stage::Chain),
         (15 + facts.formats, 15 + facts.formats)
@@ -123,8 +130,8 @@ fn a_refinement_counts_the_formats_trained_before_and_adds_the_rest() {
             ..refined(requests)
         };
         let (plan, _) = done(&build);
-        let buckets = plan.findings.buckets.as_ref().unwrap();
-        let links = plan.findings.chain.iter().map(|link| link.link.format);
+        let buckets = plan.findings.chain().buckets.as_ref().unwrap();
+        let links = plan.findings.chain().links.iter().map(|link| link.link.format);
         links
             .filter(|format| buckets.formats(usize::from(bucket)).contains(format))
             .collect()
@@ -153,8 +160,8 @@ fn the_expected_number_of_trainings_includes_undecided_refinements() {
     let profiles: BTreeSet<_> = profiles.map(|planned| planned.id).collect();
     known.retain(|id, _| profiles.contains(id));
     let first = plan(&build, &ended(&known));
-    assert!(!first.chain_complete && first.findings.refined.is_empty());
-    assert_eq!(first.chain_expected, 15 + 6 + 2);
+    assert!(!first.chain_complete() && first.findings.chain().refined.is_empty());
+    assert_eq!(first.chain_expected(), 15 + 6 + 2);
 }
 
 #[test]
@@ -187,7 +194,7 @@ fn a_bucket_without_formats_is_not_refined() {
         formats: None
     }));
     let (plan, _) = done(&build);
-    assert!(plan.findings.refined.is_empty());
+    assert!(plan.findings.chain().refined.is_empty());
 }
 
 proptest! {
@@ -209,7 +216,7 @@ proptest! {
         let (failed, _) = run(&build, |_| 0, |task| on_format(task) && is_doomed(doomed, task));
         prop_assert!(failed.complete);
         // No format is in two rounds.
-        let formats: Vec<Format> = failed.findings.chain.iter().map(|link| link.link.format).collect();
+        let formats: Vec<Format> = failed.findings.chain().links.iter().map(|link| link.link.format).collect();
         prop_assert_eq!(formats.iter().collect::<BTreeSet<_>>().len(), formats.len());
     }
 }

@@ -167,11 +167,11 @@ fn a_good_head_learns_on_while_that_pays_and_small_nets_that_it_outdoes_stop() {
             .map(lessons)
             .map(|own| (own.balance.is_some(), own.frozen.is_some()));
         assert_eq!(recipes, [(true, false), (false, false), (true, true)]);
-        let best = plan.findings.faster.unwrap().best.unwrap();
+        let best = plan.findings.faster().cloned().unwrap().best.unwrap();
         assert_eq!(best.steps[0].name, "MobileNetV4, 32×32");
         assert_eq!(best.steps[0].answers, f64::from(gains[expected.len()]) / 100.0);
         assert_eq!(
-            plan.findings.best_so_far.unwrap().students,
+            plan.findings.best_so_far().cloned().unwrap().students,
             [best.steps[0].name.clone()]
         );
     }
@@ -222,7 +222,9 @@ fn further_small_nets_are_timed_and_trained_only_if_the_first_is_not_far_behind_
         let counts = [timed.count(), begun.count()];
         (
             counts,
-            plan.findings.faster.unwrap().best.unwrap().steps[0].name.clone(),
+            plan.findings.faster().cloned().unwrap().best.unwrap().steps[0]
+                .name
+                .clone(),
         )
     };
     assert_eq!(search(&build, 5), ([1, 2], "MobileNetV4, 32×32".into()));
@@ -253,7 +255,14 @@ fn a_head_is_chosen_if_its_tuned_net_is_faster_but_breaks_the_limit() {
         Net::Plain { .. } => 5,
         _ => [70, 90, 90][leg as usize],
     };
-    let search = |build: &Build| search_with(build, sure, spoil).0.findings.faster.unwrap();
+    let search = |build: &Build| {
+        search_with(build, sure, spoil)
+            .0
+            .findings
+            .faster()
+            .cloned()
+            .unwrap()
+    };
     let found = search(&build);
     assert_eq!(found.best.unwrap().steps[0].answers, 0.7);
     // A later search goes on with the tuned net alone.
@@ -294,7 +303,7 @@ fn a_bad_variant_is_given_up_early_and_only_the_chosen_steps_are_tested() {
     let search = |build: &Build| {
         let (plan, _) = search_with(build, |_, _| 80, shrink);
         let seen = [85, 70, 50].map(|percent| images_seen(&plan, |step| shrunk(step) == Some(percent)));
-        let found = plan.findings.faster.unwrap();
+        let found = plan.findings.faster().cloned().unwrap();
         assert_eq!(found.variants.len(), 3);
         assert_eq!(
             found.best.unwrap().steps[1].name,
@@ -360,7 +369,7 @@ fn earlier_students_learn_on_only_if_they_have_become_clearly_slower() {
     let (first, _) = search(&build("", |_| {}, None), |net, _| {
         if *net == (Net::Plain { width: 5 }) { 80 } else { 5 }
     });
-    let later = build("", |_| {}, first.findings.faster.unwrap().taught);
+    let later = build("", |_| {}, first.findings.faster().cloned().unwrap().taught);
 
     let (kept, _) = search(&later, |_, _| 78);
     assert!(trainings(&kept).is_empty());
@@ -370,7 +379,7 @@ fn earlier_students_learn_on_only_if_they_have_become_clearly_slower() {
             .iter()
             .any(|one| matches!(step(&one.task), Some(FasterStep::TeachScaled(_))))
     );
-    let found = kept.findings.faster.unwrap();
+    let found = kept.findings.faster().cloned().unwrap();
     assert_eq!(
         (found.learning_images, found.best.unwrap().steps[0].answers),
         (0, 0.78)
@@ -383,7 +392,7 @@ fn earlier_students_learn_on_only_if_they_have_become_clearly_slower() {
     );
     assert!(matches!(trainings(&taught)[0].start, Start::File(_)));
     assert_eq!(
-        taught.findings.faster.unwrap().best.unwrap().steps[0].answers,
+        taught.findings.faster().cloned().unwrap().best.unwrap().steps[0].answers,
         0.8
     );
 }
@@ -397,6 +406,8 @@ fn a_detector_gets_no_student_unless_enough_images_are_empty() {
         |task| Some(outcome(task)),
     );
     assert!(trainings(&plan).is_empty());
-    assert!(plan.findings.faster.unwrap().left_out[0].contains("only 0 % of the images are empty"));
+    assert!(
+        plan.findings.faster().cloned().unwrap().left_out[0].contains("only 0 % of the images are empty")
+    );
     assert!(build("", detector, None).faster().unwrap().students.is_empty());
 }

@@ -89,8 +89,8 @@ fn in_a_stored_build_a_large_pool_tries_rates_in_advance_and_finds_the_same_stud
             .plan
     });
     assert_eq!(wide.tasks.len(), narrow.tasks.len() + 1);
-    assert_eq!(wide.findings.faster, narrow.findings.faster);
-    assert!(wide.findings.faster.is_some());
+    assert_eq!(wide.findings.faster().cloned(), narrow.findings.faster().cloned());
+    assert!(wide.findings.faster().is_some());
     assert!(scaling(build, 64).speedup > 2.5);
 }
 

@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 fn every_format_is_trained_from_the_same_weights_for_the_same_number_of_epochs() {
     for (design, trainings, formats) in [(Design::Factorial, 20, 20), (Design::OneAtATime, 15, 9)] {
         let build = sensitivity(design, trainings);
-        assert_eq!(plan(&build, &BTreeMap::new()).chain_expected, trainings);
+        assert_eq!(plan(&build, &BTreeMap::new()).chain_expected(), trainings);
         let (done, _) = run(&build, |_| 0, |_| false);
         assert!(done.complete && done.refused.is_none());
         assert_eq!(done.progress(Stage::Chain), (trainings, trainings));
-        assert_eq!(done.findings.chain.len(), formats);
-        assert_eq!(done.findings.repeated.len(), trainings - formats);
+        assert_eq!(done.findings.chain().links.len(), formats);
+        assert_eq!(done.findings.chain().repeated.len(), trainings - formats);
         assert_eq!(done.critical_path(&build).trainings, 1);
         let chain = done.tasks.iter().filter(|planned| planned.stage == Stage::Chain);
         let trained = chain.filter_map(|planned| match &planned.task {

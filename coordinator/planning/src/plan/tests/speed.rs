@@ -126,7 +126,7 @@ impl Device {
     fn search(self, batch: u32) -> Speedup {
         let (plan, results) = run_with(&self.build(batch), |_| 0, |task| self.outcome(task));
         assert!(plan.complete && plan.tasks.iter().all(|one| one.task.accepts(&results[&one.id])));
-        plan.findings.faster.unwrap()
+        plan.findings.faster().cloned().unwrap()
     }
 }
 
@@ -266,7 +266,7 @@ fn students_must_hold_both_with_scaled_and_with_full_decoding() {
                 Some(found)
             },
         );
-        assert_eq!(steps(&plan.findings.faster.unwrap()), [""; 0]);
+        assert_eq!(steps(&plan.findings.faster().cloned().unwrap()), [""; 0]);
     }
 }
 
@@ -303,7 +303,7 @@ fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_a
             Some(found)
         },
     );
-    let found = plan.findings.faster.unwrap();
+    let found = plan.findings.faster().cloned().unwrap();
     let usual = 1.0 - (1.0 - found.best.unwrap().steps[1].answers).powi(32);
     let [timing, _] = found.measured.unwrap().drop_in;
     let images: Vec<u32> = timing.images.collect();
@@ -337,7 +337,15 @@ fn the_timed_images_have_the_usual_share_of_unsure_ones() {
             Some(found)
         },
     );
-    let images = plan.findings.faster.unwrap().measured.unwrap().on_source.images;
+    let images = plan
+        .findings
+        .faster()
+        .cloned()
+        .unwrap()
+        .measured
+        .unwrap()
+        .on_source
+        .images;
     let unsure = 560_u32.saturating_sub(images.start);
     assert!(
         (80..100).contains(&images.len()) && (5..14).contains(&unsure),

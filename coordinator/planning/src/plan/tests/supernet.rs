@@ -15,7 +15,7 @@ fn nets_of_each_name_share_weights_and_the_best_of_all_are_trained_alone() {
     search.space.expansions = vec![2, 4];
     let (plan, _) = run(&build, |_| 0, |_| false);
     assert!(plan.complete);
-    let candidates = plan.findings.nets.as_ref().unwrap().candidates.clone();
+    let candidates = plan.findings.nets().unwrap().candidates.clone();
     let supernets: Vec<(&Vec<Net>, u32)> = plan
         .tasks
         .iter()
@@ -56,7 +56,7 @@ fn nets_of_each_name_share_weights_and_the_best_of_all_are_trained_alone() {
     // If all supernets fail, there are no scores, but nets are trained anyway.
     let (plan, _) = run(&build, |_| 0, |task| matches!(task, Task::Supernet(_)));
     assert!(plan.complete);
-    let candidates = plan.findings.nets.unwrap().candidates;
+    let candidates = plan.findings.nets().cloned().unwrap().candidates;
     assert_eq!(candidates.iter().filter(trained).count(), 12);
     assert!(candidates.iter().all(|candidate| candidate.supernet.is_none()));
 }

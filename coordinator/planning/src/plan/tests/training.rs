@@ -33,9 +33,13 @@ fn compared_strategies_train_the_same_formats_and_change_no_answer() {
     let (alone, alone_results) = run(&plain, |_| 0, |_| false);
     let (done, results) = run(&compared, |_| 0, |_| false);
     assert!(done.complete);
-    assert_eq!(done.findings.compared.len(), 4);
-    for (strategy, links) in &done.findings.compared {
-        assert_eq!(formats(links), formats(&done.findings.chain), "{strategy:?}");
+    assert_eq!(done.findings.chain().compared.len(), 4);
+    for (strategy, links) in &done.findings.chain().compared {
+        assert_eq!(
+            formats(links),
+            formats(&done.findings.chain().links),
+            "{strategy:?}"
+        );
         let roots = links.iter().filter(|link| link.link.parent.is_none()).count();
         assert_eq!(
             roots,
@@ -72,7 +76,7 @@ fn every_strategy_can_be_the_builds_own() {
         let build = Build { strategy, ..stored() };
         let (done, _) = run(&build, |_| 0, |_| false);
         assert!(done.complete, "{strategy:?}");
-        assert_eq!(done.findings.chain.len(), 15, "{strategy:?}");
+        assert_eq!(done.findings.chain().links.len(), 15, "{strategy:?}");
         // Four rounds of 6, 3, 3 and 3 formats.
         let most = strategy.in_sequence(6, 1, true) + 3 * strategy.in_sequence(3, 1, false);
         let found = done.critical_path(&build).trainings;
@@ -149,7 +153,7 @@ fn with_batch() -> (Build, Plan) {
         let baseline = derived.progress(Stage::Baseline).1;
         assert_eq!(
             baseline == 0,
-            derived.findings.buckets.is_none(),
+            derived.findings.chain().buckets.is_none(),
             "the baselines wait for the batch size"
         );
         results.extend(ready);
@@ -323,7 +327,7 @@ proptest! {
         prop_assert!(found.complete);
         let given_up = found.tasks.iter().filter(|planned| planned.status == Readiness::Quarantined).count();
         prop_assert_eq!(given_up == 0, found.findings.missing.is_empty());
-        for (strategy, links) in &found.findings.compared {
+        for (strategy, links) in &found.findings.chain().compared {
             for link in links {
                 let Some(parent) = link.link.parent else { continue };
                 prop_assert!(links.iter().any(|other| other.link.format == parent), "{:?}", strategy);

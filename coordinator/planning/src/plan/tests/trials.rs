@@ -28,7 +28,7 @@ const ALGORITHMS: [Algorithm; 7] = [
 ];
 
 fn found(plan: &Plan) -> &SearchFound {
-    plan.findings.hyper.as_ref().unwrap()
+    plan.findings.hyper().unwrap()
 }
 
 pub(super) fn trainings(plan: &Plan) -> impl Iterator<Item = (&Task, Option<EpochRange>, Start)> {
@@ -162,7 +162,7 @@ fn a_later_refinement_does_not_change_the_search() {
         formats: None
     }));
     let (after, _) = run(&build, |_| 0, |_| false);
-    assert!(after.findings.chain.len() > before.findings.chain.len());
+    assert!(after.findings.chain().links.len() > before.findings.chain().links.len());
     let formats = [&before, &after].map(|plan| found(plan).facts.format);
     assert_eq!(formats[0], formats[1]);
 }
@@ -223,7 +223,7 @@ fn a_search_without_a_trial_that_learned_anything_says_so() {
         let (plan, _) = run_with(&build, |_| 0, guess);
         assert!(plan.complete);
         assert_eq!(found(&plan).facts.best.is_some(), has_best, "{guessing}");
-        assert_eq!(plan.findings.nets.as_ref().unwrap().best.is_some(), has_best);
+        assert_eq!(plan.findings.nets().unwrap().best.is_some(), has_best);
         let missing = plan.findings.missing.join("\n");
         for what in ["no trial was", "no net was"] {
             let expected = format!("{what} better than guessing, which is right for 90.0 % of");
@@ -295,7 +295,7 @@ fn a_larger_budget_continues_where_the_smaller_one_ended() {
         assert!(large.amend(&more) && !large.amend(&more));
         assert_eq!(large.id(), small.id());
         let next = plan(&large, &ended(&results));
-        assert!(next.chain_complete && !next.complete, "{algorithm:?}");
+        assert!(next.chain_complete() && !next.complete, "{algorithm:?}");
         let (after, all) = run(&large, |_| 0, |_| false);
         let mut kept = before
             .tasks

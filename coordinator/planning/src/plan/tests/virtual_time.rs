@@ -139,7 +139,7 @@ impl Run {
         assert_eq!(plan.refused, None, "{:?}", self.build.amendments);
         let answer = plan.answer(&self.build);
         assert_eq!(answer.missing, [""; 0]);
-        assert_eq!(plan.counts().0, plan.counts().1);
+        assert!(plan.tasks.iter().all(Planned::has_ended));
         if self.build.confirm.is_some() {
             assert!(answer.confirmation.is_some() || answer.faster.is_some());
         } else {

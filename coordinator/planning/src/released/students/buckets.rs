@@ -13,7 +13,7 @@ use crate::methods::model::runs::Runner;
 use crate::methods::students::search::tasks;
 use crate::methods::students::search::tasks::{BATCH, Clock, FACTOR, Trial, Trials, flat, optional};
 use crate::methods::students::{BUCKETS, Faster, Student, TRANSFER_SHARE, TRIAL_SHARE};
-use crate::plan::confirm::{Pending, all, both};
+use crate::plan::pending::{Pending, all, both};
 use imgcalc_shared::profile::Timing;
 
 /// Maximum number of images to be scored on after each epoch.

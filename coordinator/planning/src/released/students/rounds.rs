@@ -5,9 +5,9 @@ use crate::methods::students::search::rounds::judge::Judged;
 use crate::methods::students::search::rounds::{Search, search_with};
 use crate::methods::students::search::tasks::Trials;
 use crate::methods::students::{Faster, LEGS};
-use crate::plan::confirm::Pending;
+use crate::plan::pending::Pending;
 
-/// See [`crate::methods::students::search::rounds::TRAINING_FACTOR`].
+/// See the constant of this name in [`crate::methods::students::search::rounds`].
 const TRAINING_FACTOR: f64 = 4.0;
 
 pub(crate) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> Result<Trials, Pending> {

@@ -3,8 +3,8 @@
 use imgcalc_client::lead::classes;
 use imgcalc_client::source::{Source, second_name};
 use imgcalc_planning::build::BuildId;
-use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::confirm::recall::{ClassCheck, Protection};
+use imgcalc_planning::methods::model::ModelSetup;
 use imgcalc_program::{note, printable};
 use imgcalc_shared::digest::Digest;
 use serde::Serialize;

@@ -4,7 +4,7 @@ use super::nets::Answerer;
 use imgcalc_client::lead::classes;
 use imgcalc_client::units::{self, grouped, limit};
 use imgcalc_jobs::predict::TableSummary;
-use imgcalc_planning::students::predict::{Gain, Proof};
+use imgcalc_planning::methods::students::predict::{Gain, Proof};
 use imgcalc_program::printable;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::predict::{ModelVariant, Round, Stage};

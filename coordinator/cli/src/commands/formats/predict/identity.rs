@@ -2,7 +2,7 @@
 
 use imgcalc_data::{Base, nets};
 use imgcalc_jobs::predict::{Earlier, identity_of_package, released_identity};
-use imgcalc_planning::students::predict::Limits;
+use imgcalc_planning::methods::students::predict::Limits;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::{ModelFacts, graph_digest};

@@ -8,7 +8,7 @@ use crate::show::{lead, output};
 use anyhow::bail;
 use imgcalc_client::units::{self, grouped, percent};
 use imgcalc_jobs::predict::{Correction, Counts, LeftOut, PassedOver, Place, TableSummary};
-use imgcalc_planning::students::predict::alarm;
+use imgcalc_planning::methods::students::predict::alarm;
 use imgcalc_program::printable;
 use serde::Serialize;
 use std::num::NonZeroU16;

@@ -9,7 +9,7 @@ use crate::show::output::Exit;
 use anyhow::{Context, ensure};
 use imgcalc_client::label_table;
 use imgcalc_data::Base;
-use imgcalc_planning::students::Faster;
+use imgcalc_planning::methods::students::Faster;
 use imgcalc_program::note;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::ModelFacts;

@@ -7,7 +7,7 @@ use imgcalc_client::earlier_students::{self, Record};
 use imgcalc_client::{label_table, units};
 use imgcalc_data::import::{Options, held_out_classes, survey};
 use imgcalc_data::{Base, dataset};
-use imgcalc_planning::confirm::model::CHOICE_IMAGES_MAX;
+use imgcalc_planning::methods::model::CHOICE_IMAGES_MAX;
 use imgcalc_planning::spec::match_labels;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::{Manifest, Splits};

@@ -90,7 +90,7 @@ fn trained_net(view: &BuildView, manifest: &Manifest) -> anyhow::Result<OrderedN
     let BuildView { id, build, .. } = view;
     let plan = view.plan();
     let planned = plan.tasks.iter().find(|planned| planned.stage == Stage::Chain);
-    let (planned, only) = planned.zip(plan.findings.chain.first()).with_context(|| {
+    let (planned, only) = planned.zip(plan.findings.chain().links.first()).with_context(|| {
         format!("the training of the reference failed; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again")
     })?;
     if !is_better_than_guessing(&only.trained, build.images.validation) {

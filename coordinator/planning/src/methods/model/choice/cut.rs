@@ -4,7 +4,8 @@ use super::{Choice, HOPELESS, Runner, by_distance};
 use crate::confirm::Goal;
 use crate::confirm::field::nearly_lossless;
 use crate::methods::model::{Effect, Margin};
-use crate::plan::confirm::{Pending, Side, Sides, all};
+use crate::plan::confirm::{Side, Sides};
+use crate::plan::pending::{Pending, all};
 use imgcalc_shared::task::Storage;
 
 /// The safer finalist of each side is expected to lose this share of what the cheaper one may.

@@ -5,7 +5,7 @@ use imgcalc_shared::task::{FasterStep, Outcome};
 use crate::methods::model::runs::Runner;
 use crate::methods::students::sample::{Candidate, Path, Sample};
 use crate::methods::students::{DropInTiming, Measurements, Proved, Timed};
-use crate::plan::confirm::{Pending, both};
+use crate::plan::pending::{Pending, both};
 
 /// Unless the last step pads its batches, more images at once take the same time each. They would only prolong the task.
 const UNPADDED_MAX: usize = 256;

@@ -25,7 +25,7 @@ use super::tasks::{self, Clock, FACTOR, LESSON_IMAGES, Trial, Trials, flat, opti
 use crate::methods::model::runs::Runner;
 use crate::methods::students::estimate::{Estimate, Estimator};
 use crate::methods::students::{Faster, LEGS, Student, recipe};
-use crate::plan::confirm::{Pending, all, both};
+use crate::plan::pending::{Pending, all, both};
 use judge::Judged;
 
 /// Maximum numbers of images on which students are judged, and scored after each epoch, and to which a head is fitted.

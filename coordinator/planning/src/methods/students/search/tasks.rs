@@ -14,7 +14,7 @@ use crate::methods::model::runs::Runner;
 use crate::methods::model::{DEAD_ZONE, ModelSetup};
 pub(crate) use crate::methods::students::recipe::{BATCH, FACTOR};
 use crate::methods::students::{Faster, Student, TriedStudent, recipe};
-use crate::plan::confirm::{Pending, all, both};
+use crate::plan::pending::{Pending, all, both};
 
 pub(super) const LESSON_IMAGES: u32 = 256;
 

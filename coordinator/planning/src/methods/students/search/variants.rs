@@ -6,7 +6,7 @@ use super::images_for_choosing;
 use super::tasks::optional;
 use crate::confirm::binomial;
 use crate::methods::model::runs::{Run, Runner};
-use crate::plan::confirm::Pending;
+use crate::plan::pending::Pending;
 
 /// Maximum number of images on which the model is calibrated.
 const CALIBRATED: u32 = 64;

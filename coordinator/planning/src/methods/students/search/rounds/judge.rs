@@ -13,7 +13,7 @@ use crate::methods::students::search::speedup::CHANGES_PER_LOSS;
 use crate::methods::students::search::tasks::{FACTOR, Trial, Trials, flat, optional};
 use crate::methods::students::search::{FACTORS, Purpose, price, tasks};
 use crate::methods::students::{BestSoFar, CONVERTING_PAYS, Faster};
-use crate::plan::confirm::{Pending, all, both};
+use crate::plan::pending::{Pending, all, both};
 
 /// Maximum number of images on which decoding is timed.
 const TIMED: u32 = 8;
@@ -141,7 +141,7 @@ impl Search<'_, '_, '_, '_> {
                     .name,
             )
         };
-        self.runner.confirming.draft.findings.best_so_far = Some(BestSoFar {
+        self.runner.confirming.draft.findings.own.set(BestSoFar {
             speedup: best.speedups[nearest],
             students: best.students.iter().filter_map(name).collect(),
         });

@@ -1,0 +1,133 @@
+//! What a build has found so far.
+
+use crate::build::Build;
+use crate::confirm::recipe::Recipes;
+use crate::confirm::result::Confirmation;
+use imgcalc_shared::format::Format;
+use imgcalc_shared::profile::{AccessProfile, ExecuteProfile, InferenceTime};
+use imgcalc_shared::task::{Encoding, Files, Storage, TaskId, Trained};
+use imgcalc_shared::training::{InputShape, Net};
+use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+/// All findings of a build so far. The fields are those that methods share; each method adds functions for its own.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Findings {
+    /// The hardware class of the profiles; `None` if the build has none.
+    pub hardware: Option<String>,
+    /// Access profiles by format.
+    pub access: BTreeMap<Format, AccessProfile>,
+    /// Execution profiles by input shape.
+    pub execute: BTreeMap<InputShape, ExecuteProfile>,
+    /// Access profiles of the baselines, in the order in which the build lists them.
+    pub files: Vec<(Files, AccessProfile)>,
+    /// See [`crate::explore::Baseline::unpacked_read_us`].
+    pub unpacked_read_us: BTreeMap<Files, f64>,
+    /// The measured batch size for trainings. `None` until it is known, or if it is not measured at all.
+    pub batch: Option<u32>,
+    /// The training on the pixels of the dataset.
+    pub pixels: Option<Trained>,
+    /// The trainings on the contents of files, for baselines that do not use the training on the dataset's pixels.
+    pub files_trained: BTreeMap<Encoding, Trained>,
+    /// How the nets and hyper-parameters that searches have found compare with the spec, once that is known.
+    pub recipes: Option<Recipes>,
+    /// Execution profiles of the found net, if it is used.
+    pub execute_found: BTreeMap<InputShape, ExecuteProfile>,
+    /// The latest confirmation, once it has ended.
+    pub confirmation: Option<Confirmation>,
+    /// Final trainings, in the order in which they were requested.
+    pub deployed: Vec<Deployed>,
+    /// The trainings of [`crate::build::Amendment::Repeat`], by the original one, the input and the raise of the seed.
+    pub equal_nets: BTreeMap<(TaskId, Storage, u8), TaskId>,
+    /// Descriptions of results that are missing, for example because a task failed.
+    pub missing: Vec<String>,
+    /// Whether the times that the method needs to begin its search are known.
+    pub has_first_times: bool,
+    /// The formats that the method has learned. They are not in the build's space.
+    pub learned_formats: Vec<Format>,
+    pub(crate) own: OwnFindings,
+}
+
+/// A net that was trained in full on one format.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Deployed {
+    pub format: Format,
+    pub net: Net,
+    pub task: TaskId,
+    pub train_images: u32,
+    pub trained: Trained,
+}
+
+impl Findings {
+    /// Median inference time of a format in µs per image, when processed in batches. `None` until its profile
+    /// is known.
+    pub fn time_us(&self, build: &Build, format: Format) -> Option<f64> {
+        let access = self.access.get(&format)?;
+        let execute = self.execute.get(&build.shape(format))?;
+        Some(InferenceTime::median(&access.batch, &execute.batch).total_us())
+    }
+}
+
+/// The findings of the methods, with at most one value of each type.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct OwnFindings(BTreeMap<TypeId, Box<dyn Finding>>);
+
+impl OwnFindings {
+    pub(crate) fn get<T: Finding>(&self) -> Option<&T> {
+        let finding: &dyn Any = &**self.0.get(&TypeId::of::<T>())?;
+        finding.downcast_ref()
+    }
+
+    pub(crate) fn get_mut<T: Finding>(&mut self) -> Option<&mut T> {
+        let finding: &mut dyn Any = &mut **self.0.get_mut(&TypeId::of::<T>())?;
+        finding.downcast_mut()
+    }
+
+    pub(crate) fn set<T: Finding>(&mut self, finding: T) {
+        self.0.insert(TypeId::of::<T>(), Box::new(finding));
+    }
+
+    /// The value of this type, which starts as the default.
+    pub(crate) fn entry<T: Finding + Default>(&mut self) -> &mut T {
+        let entry = self.0.entry(TypeId::of::<T>());
+        let finding: &mut dyn Any = &mut **entry.or_insert_with(|| Box::new(T::default()));
+        finding
+            .downcast_mut()
+            .expect("each value lies under its own type")
+    }
+
+    /// Takes the values of `newer` in place of those with the same types.
+    pub(crate) fn replace_with(&mut self, newer: OwnFindings) {
+        self.0.extend(newer.0);
+    }
+}
+
+/// Any plain value.
+pub(crate) trait Finding: Any + Debug + Send + Sync {
+    fn duplicate(&self) -> Box<dyn Finding>;
+    fn equals(&self, other: &dyn Any) -> bool;
+}
+
+impl<T: Any + Clone + Debug + PartialEq + Send + Sync> Finding for T {
+    fn duplicate(&self) -> Box<dyn Finding> {
+        Box::new(self.clone())
+    }
+
+    fn equals(&self, other: &dyn Any) -> bool {
+        other.downcast_ref() == Some(self)
+    }
+}
+
+// A box is itself a finding, so these name the value inside it.
+impl Clone for Box<dyn Finding> {
+    fn clone(&self) -> Self {
+        Finding::duplicate(&**self)
+    }
+}
+
+impl PartialEq for dyn Finding {
+    fn eq(&self, other: &dyn Finding) -> bool {
+        self.equals(other)
+    }
+}

@@ -1,0 +1,163 @@
+//! Checks that the common planning code reaches the search methods only through their interface.
+
+use super::{code, names, shown, sources};
+use imgcalc_tests::root;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// The common code, in the planner's source. `plan/stage.rs` is its one table of the stages, whose names are released.
+const COMMON: [&str; 6] = [
+    "plan.rs",
+    "plan",
+    "findings.rs",
+    "budget.rs",
+    "placement.rs",
+    "placement",
+];
+
+fn planner() -> PathBuf {
+    root().join("coordinator/planning/src")
+}
+
+/// The code of a file without its tests.
+fn product_code(file: &Path) -> String {
+    let is_test = |part: &std::ffi::OsStr| {
+        ["tests", "tests.rs", "testing.rs", "examples.rs"]
+            .iter()
+            .any(|name| part == *name)
+    };
+    if file.strip_prefix(planner()).unwrap().iter().any(is_test) {
+        return String::new();
+    }
+    code(file)
+        .split("#[cfg(test)]\nmod tests {")
+        .next()
+        .unwrap()
+        .into()
+}
+
+fn identifier_after<'a>(line: &'a str, keyword: &str) -> Option<&'a str> {
+    let rest = line.split_once(keyword)?.1;
+    rest.split(|c: char| !c.is_alphanumeric() && c != '_').next()
+}
+
+fn public_types(code: &str) -> impl Iterator<Item = String> {
+    let lines = code.lines().filter(|line| line.starts_with("pub"));
+    let names =
+        lines.filter_map(|line| identifier_after(line, " struct ").or(identifier_after(line, " enum ")));
+    names.map(String::from)
+}
+
+/// The ways to name a method, as they stand in code without white space. They are read from the methods' own source.
+struct MethodNames {
+    types: BTreeSet<String>,
+    /// Of `Build`.
+    fields: BTreeSet<String>,
+    /// Paths, stages, and the functions that methods add to builds, findings and plans.
+    phrases: BTreeSet<String>,
+}
+
+impl MethodNames {
+    fn read() -> MethodNames {
+        let folder = planner().join("methods");
+        let (own, other): (Vec<_>, Vec<_>) = sources(&planner(), &["rs"])
+            .into_iter()
+            .partition(|file| file.starts_with(&folder));
+        let own_code = String::from_iter(own.iter().map(|file| product_code(file)));
+        let other_code = String::from_iter(other.iter().map(|file| product_code(file)));
+        let own_types = BTreeSet::from_iter(public_types(&own_code));
+        let types = &own_types - &public_types(&other_code).collect();
+
+        let build = code(&planner().join("build.rs"));
+        let fields = build
+            .lines()
+            .filter(|line| line.ends_with(',') && own_types.iter().any(|name| names(line, name)));
+        let fields = fields
+            .filter_map(|line| identifier_after(line, "    pub "))
+            .map(String::from);
+
+        let mut phrases = BTreeSet::from(["methods::".to_string()]);
+        for file in own.iter().filter(|file| file.ends_with("mod.rs")) {
+            let name = file.parent().unwrap().file_name().unwrap().to_str().unwrap();
+            phrases.insert(format!("::{name}::"));
+            phrases.insert(format!("Stage::{}{}", name[..1].to_uppercase(), &name[1..]));
+        }
+        for header in ["\nimpl Build {", "\nimpl Findings {", "\nimpl Plan {"] {
+            let blocks = own_code
+                .split(header)
+                .skip(1)
+                .filter_map(|rest| rest.split("\n}").next());
+            let functions = blocks
+                .flat_map(str::lines)
+                .filter_map(|line| identifier_after(line, " fn "));
+            // Iterators also have a function `chain`, which takes an argument.
+            phrases
+                .extend(functions.map(|name| format!(".{name}({}", if name == "chain" { ")" } else { "" })));
+        }
+        MethodNames {
+            types,
+            fields: fields.collect(),
+            phrases,
+        }
+    }
+
+    fn found_in(&self, code: &str) -> Vec<&String> {
+        // A task's fields are not the build's.
+        let dense = String::from_iter(code.split_whitespace()).replace("task.", "");
+        let is_read = |field: &&String| {
+            let access = format!(".{field}");
+            let mut uses = dense.split(&access).skip(1);
+            uses.any(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_' || c == '('))
+        };
+        let types = self
+            .types
+            .iter()
+            .filter(|name| names(&code.replace(&format!("::{name}"), ""), name));
+        let phrases = self.phrases.iter().filter(|phrase| dense.contains(*phrase));
+        types
+            .chain(self.fields.iter().filter(is_read))
+            .chain(phrases)
+            .collect()
+    }
+}
+
+#[test]
+fn the_common_planning_code_names_no_method() {
+    let method_names = MethodNames::read();
+    let is_common = |file: &PathBuf| COMMON.iter().any(|part| file.starts_with(planner().join(part)));
+    let common = Vec::from_iter(sources(&planner(), &["rs"]).into_iter().filter(is_common));
+    assert!(common.len() > 30, "{common:?}");
+    for file in common.iter().filter(|file| !file.ends_with("plan/stage.rs")) {
+        let found = method_names.found_in(&product_code(file));
+        assert!(
+            found.is_empty(),
+            "{} names {found:?}; ask `build.method()` instead",
+            shown(file)
+        );
+    }
+}
+
+#[test]
+fn every_way_to_name_a_method_is_found() {
+    let method_names = MethodNames::read();
+    for code in [
+        "use crate::methods::joint;",
+        "crate::students::search::plan()",
+        "if build.joint.is_some() {}",
+        "if let Some(search) = &self\n    .search_hyper {}",
+        "build.faster()",
+        "plan.findings.chain().links",
+        "stage == Stage::Trials",
+        "fn of(search: JointSearch) {}",
+    ] {
+        assert!(!method_names.found_in(code).is_empty(), "{code}");
+    }
+    assert_eq!(method_names.found_in("tasks.iter().chain(others)"), [""; 0]);
+}
+
+#[test]
+fn planners_of_earlier_releases_lie_in_one_folder() {
+    let mut files = sources(&planner(), &["rs"]);
+    files.retain(|file| code(file).contains("mod released"));
+    assert_eq!(files, [planner().join("lib.rs")]);
+}
