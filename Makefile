@@ -4,7 +4,7 @@ DEMO := target/demo
 # Whether to install the libraries for a GPU. By default, only if this machine has NVIDIA's driver.
 GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
-.PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all docs site release-fixture faults fuzz \
+.PHONY: help setup setup-test setup-test-all setup-lint build build-tests build-tests-all wheel wasm demo test test-all docs site release-fixture faults fuzz \
 	lint python-release bench-accuracy clean-demo simulate simulate-days dataset-sequences
 
 help:
@@ -13,12 +13,12 @@ help:
 	@echo "make build           set up and build the programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
 	@echo "make wheel           build a Python package that contains the programs, for glibc 2.28 and later, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
-	@echo "make test            set up and run the tests that need no root, cluster or browser; ONLY='words' runs those whose names"
-	@echo "                     contain one of them, JOBS=n runs n in parallel"
-	@echo "make test-all        also run the other tests"
+	@echo "make test            set up and run the quick tests: unit tests, the simulation, and the main job on a group with kills"
+	@echo "make test-all        set up and run all tests; with either, ONLY='words' runs those whose names contain one of the words,"
+	@echo "                     and JOBS=n runs n in parallel"
 	@echo "make docs            write the page of commands from the help, and the tables of benchmarks from their data"
 	@echo "make site            render the manual, with search and the Python reference, in target/site"
-	@echo "make release-fixture record what this commit stores and offers, in tests/releases; make test then checks it for good"
+	@echo "make release-fixture record what this commit stores and offers, in tests/releases; make test-all then checks it for good"
 	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (a few minutes each), IMGCALC_TEST_SEED=s replays a run"
 	@echo "make fuzz            search for bytes that break the readers; MINUTES=n for each target, TARGET=name JOBS=n MERGE=1"
 	@echo "make lint            check formatting, lints, types, links in doc comments, and the licences of dependencies"
@@ -34,10 +34,10 @@ export ORT_DISABLE_TELEMETRY ?= 1
 export PATH := $(PATH):$(CURDIR)/.deps/nasm/usr/bin
 setup: set-up-libtorch set-up-onnxruntime set-up-avif
 	@cluster/setup/nasm.sh || echo "continuing without NASM; JPEG files for a model will be read more slowly"
-setup-test: setup set-up-python set-up-python-package set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained \
-	set-up-pyarrow set-up-daft
+setup-test: setup set-up-nextest
 # CI gets SKIP_SETUP and SKIP_TESTS from .ci/rotation.py.
-setup-test-all: $(addprefix set-up-,$(filter-out $(SKIP_SETUP),slurm etcd kubernetes chromium axe wasm gpu-null gpu-sim gpu-stand-in azurite seaweedfs qemu))
+setup-test-all: setup-test $(addprefix set-up-,$(filter-out $(SKIP_SETUP),python python-package trackers fashion-mnist pytorch-cpu pretrained \
+	pyarrow daft slurm etcd kubernetes chromium axe wasm gpu-null gpu-sim gpu-stand-in azurite seaweedfs qemu))
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
 
 build: setup $(if $(filter 1,$(GPU)),set-up-cuda)
@@ -57,6 +57,8 @@ demo: build set-up-fashion-mnist
 # Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
 build-tests: setup-test
 	cargo build --workspace --lib --bins --tests
+
+build-tests-all: build-tests setup-test-all
 	@cluster/setup/python-package.sh debug python-package
 	@cp -p .ci/sitecustomize.py .deps/pytorch-cpu/lib/python3.11/site-packages
 
@@ -71,18 +73,18 @@ test test-all: export PYTHONDONTWRITEBYTECODE :=
 test test-all: export AUDITWHEEL_ZIP_COMPRESSION_LEVEL := 0
 NEXTEST := .deps/nextest/cargo-nextest nextest run --workspace
 # Many tests spend most of their time waiting, so run more of them in parallel than there are cores.
-TESTS = $(NEXTEST) --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc)))) $(if $(ONLY),--no-tests=warn $(ONLY))
+TESTS = $(NEXTEST) --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc)))) $(ONLY)
 # With test-all, both tiers run in one call, so that tests that wait overlap with tests that compute.
 ALL := $(filter test-all,$(MAKECMDGOALS))
 TIMES := target/test-times.txt
 TIMED := --config 'target."cfg(unix)".runner = ["$(CURDIR)/target/cpu-time", "$(CURDIR)/$(TIMES)"]'
-test: build-tests target/cpu-time $(if $(ALL),setup-test-all)
+test: $(if $(ALL),build-tests-all,build-tests) target/cpu-time
 	@: >$(TIMES)
-	$(TESTS) $(TIMED) $(if $(ALL),--profile all) $(if $(SKIP_TESTS),-E 'not test(/^($(SKIP_TESTS))/)')
-# Nextest does not know the examples in comments. CI's RUSTDOC only checks links.
-	$(if $(ONLY),,RUSTDOC=rustdoc cargo test --workspace --doc --quiet)
+	$(TESTS) $(TIMED) $(if $(ALL),--profile all) $(if $(SKIP_TESTS),-E 'not ($(SKIP_TESTS))')
 
+# Nextest does not know the examples in comments.
 test-all: test
+	$(if $(ONLY),,cargo test --workspace --doc --quiet)
 	@python3 -B .ci/slowest.py $(TIMES)
 
 target/cpu-time: .ci/cpu-time.c
@@ -90,7 +92,7 @@ target/cpu-time: .ci/cpu-time.c
 	$(CC) -Wall -o $@ $<
 
 docs: build-tests
-	IMGCALC_WRITE_DOCS=1 $(NEXTEST) help::reference:: figures::the_tables
+	IMGCALC_WRITE_DOCS=1 $(NEXTEST) --profile all help::reference:: figures::the_tables
 
 # Sphinx would not repeat the warnings of pages that it has cached, so it starts afresh.
 site: set-up-site
@@ -102,7 +104,7 @@ release-fixture: python-release set-up-pytorch-cpu set-up-pretrained set-up-pyar
 	deps="$(CURDIR)/.deps"; PYTHONPATH="$$deps/pretrained:$$deps/onnxruntime:$$deps/python-release:$$deps/pyarrow:$$deps/zstandard" \
 		.deps/pytorch-cpu/bin/python3 -B tests/releases/scripts/record.py target/release
 
-faults: build-tests
+faults: build-tests set-up-python set-up-fashion-mnist
 	IMGCALC_FAULT_ROUNDS=$(or $(ROUNDS),10) $(NEXTEST) --profile long --no-capture extended::faults::
 
 fuzz:
@@ -112,15 +114,15 @@ lint: setup-lint
 	python3 -B .ci/lint.py
 	.deps/lint/bin/hadolint cluster/image/Dockerfile
 	cargo fmt --all --check
+# A macro declares the search methods, so cargo does not find their files.
+	rustfmt --edition 2024 --check coordinator/planning/src/methods/*/mod.rs
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path shared/data/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check
 # The check of advisories needs their database from GitHub: .deps/lint-programs/cargo-deny check advisories
 	.deps/lint-programs/cargo-deny --locked check --hide-inclusion-graph bans licenses sources
 	cargo clippy --workspace --all-targets -- -D warnings
-# With clippy's settings, cargo reuses the crates that clippy has just checked.
-	RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
-		RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
+	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md; docs/benchmarks/README.md says when.
 BENCHES := cluster convert engine jpeg ledger loader papers search serve storage web

@@ -1,6 +1,7 @@
 """Tests the choice of suites on made-up repositories, and the record of CPU times."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -10,12 +11,12 @@ import unittest
 from pathlib import Path
 
 import tomllib
-from rotation import TURNS
+from rotation import SECONDS_MAX, TURNS
 
 CI = Path(__file__).resolve().parent
 SUITES = """
-a = { turn = 0, tests = "a::", paths = ["a"], setup = ["own", "shared"] }
-b = { turn = 1, tests = "b::", paths = ["b*"], setup = ["shared"] }
+a = { turn = 0, seconds = 10, tests = "a::", paths = ["a"], setup = ["own", "shared"] }
+b = { turn = 1, seconds = 10, tests = "b::", paths = ["b*"], setup = ["shared"] }
 """
 MANIFEST = '[workspace.package]\nversion = "{}"\n'
 
@@ -34,6 +35,8 @@ class Rotation(InFolder):
         super().setUp()
         self.call("git", "init")
         (self.folder / ".ci").mkdir()
+        (self.folder / ".config").mkdir()
+        (self.folder / ".config/nextest.toml").write_text('profile.default.default-filter = "kind(lib)"')
         self.commit(0, {".ci/rotation.toml": SUITES, "Cargo.toml": MANIFEST.format("1.0.0"), "a": "v1.0.0\n", "b": "v1.0.0\n"})
         self.commit(10, {"other": ""})
 
@@ -48,7 +51,7 @@ class Rotation(InFolder):
         return self.call(sys.executable, CI / "rotation.py", IMGCALC_CI_TURN=turn, IMGCALC_CI_BASE=base)
 
     def skipped(self, **settings: str) -> str:
-        return self.choose(**settings).stdout.splitlines()[0].removeprefix("SKIP_TESTS=")
+        return "|".join(sorted(re.findall(r"\w::", self.choose(**settings).stdout)))
 
     def test_successive_commits_run_every_suite(self) -> None:
         skipped = []
@@ -59,8 +62,8 @@ class Rotation(InFolder):
 
     def test_what_is_left_out_is_named_and_not_set_up(self) -> None:
         chosen = self.choose(turn="1")
-        self.assertEqual(chosen.stdout, "SKIP_TESTS=a::\nSKIP_SETUP=own\n")
-        self.assertIn("LEFT OUT  a: a::\n  included  b:", chosen.stderr)
+        self.assertEqual(chosen.stdout, "SKIP_TESTS=((binary(system)) & test(/^(a::)/)) - (kind(lib))\nSKIP_SETUP=own\n")
+        self.assertIn("included  b: it is its turn\n  LEFT OUT  a\n", chosen.stderr)
 
     def test_a_change_counts_for_some_hours_or_since_the_named_base(self) -> None:
         self.commit(11, {"a": "new"})
@@ -90,7 +93,13 @@ class Rotation(InFolder):
         shallow = self.choose()
         shutil.rmtree(self.folder / ".git")
         for chosen in (shallow, self.choose()):
-            self.assertEqual((chosen.returncode, chosen.stdout), (0, ""))
+            self.assertEqual((chosen.returncode, chosen.stdout), (0, "SKIP_TESTS=\nSKIP_SETUP=\n"))
+
+    def test_changed_suites_get_only_the_time_that_the_turn_leaves(self) -> None:
+        suites = SUITES.replace("seconds = 10", f"seconds = {SECONDS_MAX // 2 + 1}")
+        self.commit(11, {".ci/rotation.toml": suites, "a": "new", "b": "new"})
+        self.assertEqual([self.skipped(turn=turn) for turn in "0123"], ["b::", "a::", "a::", "a::"])
+        self.assertIn("LEFT OUT  b, for lack of time, although b changed", self.choose(turn="0").stderr)
 
     def test_wrong_settings_are_refused(self) -> None:
         for chosen in (self.choose(base="nowhere"), self.choose(turn="4")):
@@ -104,6 +113,11 @@ class Suites(unittest.TestCase):
             self.assertIn(suite["turn"], range(TURNS))
             for path in suite["paths"]:
                 self.assertTrue(any(CI.parent.glob(path.removeprefix(":!"))), path)
+
+    def test_each_turn_leaves_time_for_changed_suites(self) -> None:
+        suites = tomllib.loads((CI / "rotation.toml").read_text()).values()
+        for turn in range(TURNS):
+            self.assertLess(sum(suite["seconds"] for suite in suites if suite["turn"] == turn), 0.8 * SECONDS_MAX)
 
 
 class CpuTime(InFolder):
