@@ -1,5 +1,5 @@
-//! Tests of the whole system. Those in a module named `extended` need root or user namespaces, a cluster or a
-//! browser; `make test` leaves them to `make test-all`.
+//! Tests of the whole system; `make test` leaves most of them to `make test-all`. Those in a module named `extended` need root or
+//! user namespaces, a cluster or a browser.
 
 mod bad_input;
 mod budget;

@@ -1,6 +1,6 @@
 """Tests for export_net.py: `python3 -m unittest test_export_net`. They need torch, torchvision and timm.
 
-`make test` runs only `Export`.
+`make test-all` runs only `Export`.
 """
 
 import argparse

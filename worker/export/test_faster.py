@@ -1,4 +1,4 @@
-"""Tests for drop-in files and int8 models: `python3 -m unittest test_faster`. `make test` runs them."""
+"""Tests for drop-in files and int8 models: `python3 -m unittest test_faster`. `make test-all` runs them."""
 
 import io
 import json

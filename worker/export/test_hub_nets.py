@@ -1,4 +1,4 @@
-"""Tests for converting and exporting nets: `python3 -m unittest test_hub_nets`. `make test` runs them.
+"""Tests for converting and exporting nets: `python3 -m unittest test_hub_nets`. `make test-all` runs them.
 
 `python3 test_hub_nets.py FOLDER NAME…` writes tiny models for other tests.
 """

@@ -22,7 +22,7 @@ import pytest
 
 def prepared(name: str) -> str:
     value = os.environ.get(name)
-    assert value, f"{name} is not set; run `make test ONLY=python::`"
+    assert value, f"{name} is not set; run `make test-all ONLY=python::`"
     return value
 
 
