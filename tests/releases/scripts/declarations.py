@@ -26,9 +26,9 @@ def rust(source: Path) -> str:
 
 
 def variables(source: Path) -> Iterator[str]:
-    """The environment variables that the programs name."""
+    """The environment variables that the programs name, without the two that give tests recorded times."""
     text = rust(source)
-    yield from re.findall(r'"((?:IMGCALC|AWS|AZURE|GOOGLE|HF|ORT|XDG|CUDA)_[A-Z_]*[A-Z])"', text)
+    yield from re.findall(r'"(?!IMGCALC_TEST_TIMES|IMGCALC_TEST_RUN)((?:IMGCALC|AWS|AZURE|GOOGLE|HF|ORT|XDG|CUDA)_[A-Z_]*[A-Z])"', text)
     # `Settings::own` puts the prefix of the store's cloud before a name.
     for name in re.findall(r'\.own\("([A-Z_]+)"\)', text):
         yield from (f"{cloud}_{name}" for cloud in ("AWS", "AZURE", "GOOGLE"))
