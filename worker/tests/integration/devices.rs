@@ -5,7 +5,6 @@ use crate::agent_support::{World, children, is_alive, signal, wait_until};
 use imgcalc_shared::task::FailureClass;
 use imgcalc_worker::runner::protocol::{Event, Request};
 use rustix::process::Signal;
-use std::time::{Duration, Instant};
 
 /// Two devices, and no checkpoint unless the runner is drained.
 const RARELY: [&str; 4] = ["--devices", "2", "--checkpoint-seconds-min", "3600"];
@@ -76,11 +75,11 @@ fn a_killed_companion_ends_the_attempt_at_once_and_says_why() {
     runner.job(&world.training(10_000), 1);
     assert!(matches!(runner.next(), Event::Progress(_)));
     signal(companion(&runner), Signal::KILL);
-    let begin = Instant::now();
     let failure = runner.failed();
     assert_eq!(failure.class, FailureClass::WorkerLost);
     let reason = "the process on device 2 of 2 is gone (signal: 9 (SIGKILL))";
     assert_eq!(failure.message, reason);
-    assert!(begin.elapsed() < Duration::from_secs(5), "{:?}", begin.elapsed());
-    runner.close();
+    // A runner whose training does not notice the loss logs this, and kills itself without a report.
+    let log = runner.close();
+    assert!(!log.contains("the training is stuck"), "{log}");
 }

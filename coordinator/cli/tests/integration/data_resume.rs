@@ -37,10 +37,16 @@ fn slow_folder(folder: &Path, large_images: u32) -> PathBuf {
     source
 }
 
-fn start(source: &Path, url: &str) -> Child {
-    program()
+fn command(source: &Path, url: &str) -> Command {
+    let mut command = program();
+    command
         .args(["data", "import", source.to_str().unwrap(), "--base", url])
-        .args(["--name", "slow", "--size", "8", "--json"])
+        .args(["--name", "slow", "--size", "8", "--json"]);
+    command
+}
+
+fn start(source: &Path, url: &str) -> Child {
+    command(source, url)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -147,17 +153,27 @@ fn an_import_continues_after_kill_and_ctrl_c_and_gives_the_same_dataset() {
 #[test]
 fn a_record_is_ignored_if_it_is_damaged_or_the_source_has_changed() {
     let folder = tempfile::tempdir().unwrap();
-    let source = slow_folder(folder.path(), 2);
+    let source = slow_folder(folder.path(), 0);
     let url = format!("file://{}/base", folder.path().display());
     let base = Base::open(&url).unwrap();
-    let end_early = || {
-        let mut killed = start(&source, &url);
-        let key = wait_for_record(&base, &mut killed);
-        killed.kill().unwrap();
-        killed.wait().unwrap();
-        key
-    };
-    let key = end_early();
+    // An import that cannot write its columns leaves the records of both row groups.
+    let obstacle = folder.path().join("base/columns");
+    write(&obstacle, b"in the way");
+    let failed = command(&source, &url)
+        .arg("--columns=1x1-b8-k3-q50")
+        .output()
+        .unwrap();
+    assert_eq!(failed.status.code(), Some(1), "{failed:?}");
+    std::fs::remove_file(obstacle).unwrap();
+    let mut keys = Vec::from_iter(
+        base.list("datasets/imports")
+            .unwrap()
+            .into_iter()
+            .map(|(key, _)| key),
+    );
+    keys.sort();
+    let [key, last] = <[String; 2]>::try_from(keys).unwrap();
+    base.delete(&last).unwrap();
     let good = base.get(&key).unwrap();
     let expected = finish(&source, &url)["digest"].clone();
     let object: Value = {

@@ -1,15 +1,12 @@
 //! Clients that stall, vanish or lie do not harm others.
 
 use crate::support::{Host, answer, eventually, image, infer, meanwhile, output, package, post};
-#[allow(dead_code, reason = "other tests use the rest")]
-use std::io::Write;
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Number of connections of each kind.
 const EACH: usize = 40;
-/// Maximum delay for other clients, even on a busy machine.
-const DELAY_MAX: Duration = Duration::from_secs(5);
 /// Maximum memory that all these connections may use in total, in KiB.
 const MEMORY_MAX: u64 = 200 << 10;
 
@@ -30,14 +27,12 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
     let (files_before, memory_before) = host.usage();
 
     let other_client = || {
-        let begin = Instant::now();
         let (status, answer) = host.ask(&good);
         assert_eq!(status, 200, "{answer}");
         assert_eq!(
             output(&answer, "probabilities"),
             output(&expected, "probabilities")
         );
-        assert!(begin.elapsed() < DELAY_MAX, "{:?}", begin.elapsed());
         std::thread::sleep(Duration::from_millis(100));
     };
     meanwhile(other_client, || {
@@ -60,16 +55,23 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
             declared(200 << 20, "{"),
             b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
         ];
-        let mut stalled: Vec<TcpStream> = stalling
-            .iter()
-            .flat_map(|bytes| (0..EACH).map(|_| open(bytes)))
-            .collect();
-        // These clients vanish while their request body is arriving, or while their answer is being computed.
-        for _ in 0..EACH {
-            drop(open(&declared(1000, "{")));
-            drop(open(&good));
-        }
-        lies(&host, &known);
+        let mut stalled: Vec<TcpStream> = Vec::new();
+        // A client that had to wait for the stalled ones would be answered only after the host has given up on some.
+        // On a busy machine, the host may give up first anyway, so the test tries again.
+        eventually("another client is answered while all of these stall", || {
+            stalled = stalling
+                .iter()
+                .flat_map(|bytes| (0..EACH).map(|_| open(bytes)))
+                .collect();
+            // These clients vanish while their request body is arriving, or while their answer is being computed.
+            for _ in 0..EACH {
+                drop(open(&declared(1000, "{")));
+                drop(open(&good));
+            }
+            lies(&host, &known);
+            other_client();
+            stalled.iter_mut().all(is_open)
+        });
         for stream in &mut stalled {
             let (status, printed) = answer(stream);
             assert!([0, 408].contains(&status), "{status} {printed}");
@@ -81,6 +83,14 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
         "{memory} KiB, up from {memory_before}"
     );
     eventually("all connections are closed", || host.usage().0 <= files_before);
+}
+
+/// Whether the host has not closed this connection. What it has sent so far is discarded.
+fn is_open(stream: &mut TcpStream) -> bool {
+    stream.set_nonblocking(true).unwrap();
+    let read = stream.read_to_end(&mut Vec::new());
+    stream.set_nonblocking(false).unwrap();
+    read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
 
 /// Invalid requests are refused with a reason.
