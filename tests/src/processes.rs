@@ -32,6 +32,24 @@ pub struct Process {
     pub role: Role,
 }
 
+/// Processes that are stopped until this is dropped.
+#[derive(Debug)]
+#[must_use = "the processes continue when this is dropped"]
+pub struct Frozen(Vec<i32>);
+
+impl Frozen {
+    pub(crate) fn new(pids: Vec<i32>) -> Frozen {
+        signal(&pids, Signal::STOP);
+        Frozen(pids)
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        signal(&self.0, Signal::CONT);
+    }
+}
+
 /// All live processes with this mark, in the order of their ids.
 pub fn marked(mark: &str) -> Vec<Process> {
     let wanted = format!("{MARK_VARIABLE}={mark}");

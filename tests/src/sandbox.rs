@@ -1,7 +1,7 @@
 //! The folder of one test, with bases, specs and data directories.
 
 use crate::dice::Dice;
-use crate::processes::{self, MARK_VARIABLE, Process, Role, within};
+use crate::processes::{self, Frozen, MARK_VARIABLE, Process, Role, within};
 use crate::programs::{self, PATIENCE, ProgramOutput, Running};
 use crate::spec::Spec;
 use serde_json::Value;
@@ -170,6 +170,13 @@ impl Sandbox {
     /// All live processes of this test.
     pub fn processes(&self) -> Vec<Process> {
         processes::marked(&self.mark)
+    }
+
+    /// Holds up the work, so that a build cannot end before a test has acted. The workers still renew their leases.
+    pub fn freeze_runners(&self) -> Frozen {
+        let mut runners = self.processes();
+        runners.retain(|process| process.role == Role::Runner);
+        Frozen::new(runners.iter().map(|process| process.pid).collect())
     }
 
     /// Waits for processes with this role and returns one of them at random.

@@ -87,6 +87,7 @@ fn status_and_logs_continue_after_the_leader_is_killed() {
     let mut group = Group::running(&sandbox, &["w1", "w2"]);
     group.ask(&["submit", &spec]).ok();
     wait_for_epochs(&group);
+    let frozen = sandbox.freeze_runners();
     let logs = group.asking(&["logs", "--follow"]);
     assert!(
         within(PATIENCE, || !logs.stdout().is_empty()),
@@ -109,6 +110,7 @@ fn status_and_logs_continue_after_the_leader_is_killed() {
         group.status()
     );
     assert_ne!(group.leader(), leader);
+    drop(frozen);
     wait_for_end(&group);
     // `logs --follow` exits when the build ends, and its output includes the last log line.
     let followed = logs.finish(PATIENCE).ok().stdout;
@@ -128,6 +130,7 @@ fn a_fourth_coordinator_takes_the_place_of_one_of_three() {
     let mut group = Group::running(&sandbox, &["w1", "w2"]);
     group.ask(&["submit", &spec]).ok();
     wait_for_epochs(&group);
+    let frozen = sandbox.freeze_runners();
     group.join(4);
     let peer = format!("4={}", group.address(4));
     // The command can be repeated.
@@ -150,6 +153,7 @@ fn a_fourth_coordinator_takes_the_place_of_one_of_three() {
     // The new coordinator votes: with one of the others, it forms a majority.
     group.kill_coordinator(1);
     group.leader();
+    drop(frozen);
     wait_for_end(&group);
     group.end();
     let removed = Expected {

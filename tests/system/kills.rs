@@ -9,7 +9,6 @@ use imgcalc_tests::programs::{PATIENCE, Running};
 use imgcalc_tests::sandbox::{ORPHAN_LIMIT, Sandbox};
 use imgcalc_tests::spec::{LONG_EPOCHS_TRANSFER, Spec};
 use imgcalc_tests::trainings::{self, Epochs};
-use rustix::process::Signal;
 use std::time::Duration;
 
 const IMAGES: u32 = 1000;
@@ -245,17 +244,12 @@ fn a_cancelled_build_ends_and_the_same_command_continues_it() {
         build.stderr()
     );
     // Otherwise, a fast machine could finish the build before it is cancelled.
-    let runners = sandbox
-        .processes()
-        .into_iter()
-        .filter(|process| process.role == Role::Runner);
-    let runners = Vec::from_iter(runners.map(|process| process.pid));
-    processes::signal(&runners, Signal::STOP);
+    let frozen = sandbox.freeze_runners();
     let busy = sandbox.ask("data", &["find", "not-read-yet"]).refused();
     assert!(busy.contains("is held by process"), "{busy}");
     let before = attempts(&sandbox, "data");
     let cancelled = sandbox.ask("data", &["cancel", "tiny"]).ok();
-    processes::signal(&runners, Signal::CONT);
+    drop(frozen);
     assert!(
         cancelled.stderr.contains("its results are kept"),
         "{}",

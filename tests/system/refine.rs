@@ -1,7 +1,7 @@
 //! Refinements measure the formats of a predicted bucket, in builds that are finished, running or killed.
 
 use imgcalc_tests::answers::{Outcome, assert_never_repeated, attempts, list, number, text};
-use imgcalc_tests::processes::within;
+use imgcalc_tests::processes::{Frozen, within};
 use imgcalc_tests::profile;
 use imgcalc_tests::programs::{self, PATIENCE, Running};
 use imgcalc_tests::sandbox::Sandbox;
@@ -190,10 +190,13 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
     let mut running = sandbox.build("calm", &spec, &recorded);
     let mut epochs = Epochs::of(&sandbox.path("base"), most);
     assert!(within(PATIENCE, || epochs.done() > 0), "{}", running.stderr());
-    let at = unsampled_of(&sandbox, &mut running);
+    let frozen = freeze_in_the_second_round(&sandbox, &mut running);
+    // With synthetic times, this is always the same bucket.
+    let at = unsampled(&buckets(&sandbox, "calm"));
     let bucket = at.to_string();
     let asked = ["refine", "tiny", "--bucket", &bucket, "--formats", "3"];
     let printed = sandbox.ask("calm", &asked).ok();
+    drop(frozen);
     let id = id(&sandbox, "calm");
     assert_eq!(printed.stdout.trim(), id);
     running.finish(PATIENCE).ok();
@@ -242,8 +245,8 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
     assert_eq!(self::id(&sandbox, "data"), id);
 }
 
-/// The bucket that a running build will not sample. With synthetic times, it is always the same one.
-fn unsampled_of(sandbox: &Sandbox, running: &mut Running) -> usize {
+/// Holds a running build once it has chosen all the buckets that it samples.
+fn freeze_in_the_second_round(sandbox: &Sandbox, running: &mut Running) -> Frozen {
     // The first round samples both ends, and the second one the middle.
     let known = within(PATIENCE, || {
         let sampled = buckets(sandbox, "calm");
@@ -255,5 +258,5 @@ fn unsampled_of(sandbox: &Sandbox, running: &mut Running) -> usize {
             || running.is_over()
     });
     assert!(known && !running.is_over(), "{}", running.stderr());
-    unsampled(&buckets(sandbox, "calm"))
+    sandbox.freeze_runners()
 }

@@ -32,7 +32,10 @@ impl<'a> Site<'a> {
         let proxy = FaultProxy::start(&server.address());
         let mut variables = env(&proxy.address());
         variables.extend(python_with_nets().map(|(name, value)| (name.into(), value)));
-        let mut group = Group::new(sandbox, 3, &["--lease-seconds", "2"]);
+        // A short lease gives frequent heartbeats, so a restarted worker soon gets its name back. With this grace, only
+        // that restart ends an attempt, however late a report is.
+        let terms = ["--lease-seconds", "2", "--grace-seconds", "86400"];
+        let mut group = Group::new(sandbox, 3, &terms);
         group.set_env(variables);
         group.start();
         group.start_worker(WORKER, &[]);
