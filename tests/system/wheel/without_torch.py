@@ -18,6 +18,8 @@ from PIL import Image
 FIND = "find photos --faster --lose 20% --resize stretch --mean 0 --std 1 --workers 1"
 ON_CPU = "computes on the CPU"
 RANDOM = np.random.default_rng(0)
+#: The programs report these times, in which the model is so slow that any student pays.
+TIMES = Path(__file__).parents[2] / "src/times.json"
 
 
 def run(words: str, status: int = 0, **variables: str) -> subprocess.CompletedProcess[str]:
@@ -38,14 +40,14 @@ def write_photos() -> None:
 
 
 def write_model() -> None:
-    """It names the strongest colour, and spends nearly all its time on nothing, so that any student pays."""
-    shapes = {"a": (96, 3, 1, 1), "b": (96, 96, 5, 5), "c": (3, 96, 1, 1)}
+    """It names the strongest colour. Its convolutions hardly change that, but give int8 something to quantise."""
+    shapes = {"a": (8, 3, 1, 1), "b": (8, 8, 5, 5), "c": (3, 8, 1, 1)}
     weights = {name: RANDOM.normal(0, 0.01, shape) for name, shape in shapes.items()} | {"scale": np.array(12)}
     nodes = [
         helper.make_node("Conv", ["x", "a"], ["wide"]),
-        helper.make_node("Conv", ["wide", "b"], ["slow"], pads=[2] * 4),
-        helper.make_node("Conv", ["slow", "c"], ["ballast"]),
-        helper.make_node("Add", ["x", "ballast"], ["sum"]),
+        helper.make_node("Conv", ["wide", "b"], ["mixed"], pads=[2] * 4),
+        helper.make_node("Conv", ["mixed", "c"], ["noise"]),
+        helper.make_node("Add", ["x", "noise"], ["sum"]),
         helper.make_node("ReduceMean", ["sum"], ["colour"], axes=[2, 3], keepdims=0),
         helper.make_node("Mul", ["colour", "scale"], ["y"]),
     ]
@@ -111,6 +113,7 @@ def a_model_gets_a_student_and_is_deployed() -> None:
 
 if __name__ == "__main__":
     assert not importlib.util.find_spec("torch")
+    os.environ["IMGCALC_TEST_TIMES"] = TIMES.read_text()
     write_photos()
     write_model()
     the_libraries_are_unmodified_and_have_their_licences()

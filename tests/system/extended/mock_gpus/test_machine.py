@@ -7,6 +7,9 @@ from pathlib import Path
 import tomllib
 from node import MODEL_OPTIONS, total
 
+#: With these, a search chooses alike on every machine.
+TIMES = Path(__file__).parents[3] / "src/times.json"
+
 
 def spec_of(node, inputs):
     options = ["--faster", "--student=none", "--no-labels", "--lose=20%", "--limit=200", "--spec-only"]
@@ -20,7 +23,7 @@ def test_find_has_a_worker_for_each_gpu(machine, inputs):
 
 
 def test_find_leaves_a_bad_gpu_out_and_times_nothing_on_the_cpu(machine, inputs):
-    node = machine(3, SIM_FULL=1, SIM_CORES=1, SIM_CPU_MS=20, SIM_IMAGE_MS=2)
+    node = machine(3, SIM_FULL=1, SIM_CORES=1, SIM_CPU_MS=20, SIM_IMAGE_MS=2, IMGCALC_TEST_TIMES=TIMES.read_text())
     spec = spec_of(node, inputs)
     spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = [[8, 8]]\nepochs = 2"))
     examined = node.events("run", device="cpu")
