@@ -82,7 +82,12 @@ impl MethodNames {
             phrases.insert(format!("::{name}::"));
             phrases.insert(format!("Stage::{}{}", name[..1].to_uppercase(), &name[1..]));
         }
-        for header in ["\nimpl Build {", "\nimpl Findings {", "\nimpl Plan {"] {
+        // Iterators and formats have functions with the same names as some of the findings.
+        for (header, receiver) in [
+            ("\nimpl Build {", ""),
+            ("\nimpl Findings {", "findings"),
+            ("\nimpl Plan {", ""),
+        ] {
             let blocks = own_code
                 .split(header)
                 .skip(1)
@@ -90,9 +95,7 @@ impl MethodNames {
             let functions = blocks
                 .flat_map(str::lines)
                 .filter_map(|line| identifier_after(line, " fn "));
-            // Iterators also have a function `chain`, which takes an argument.
-            phrases
-                .extend(functions.map(|name| format!(".{name}({}", if name == "chain" { ")" } else { "" })));
+            phrases.extend(functions.map(|name| format!("{receiver}.{name}(")));
         }
         MethodNames {
             types,
