@@ -41,11 +41,14 @@ fn identifier_after<'a>(line: &'a str, keyword: &str) -> Option<&'a str> {
     rest.split(|c: char| !c.is_alphanumeric() && c != '_').next()
 }
 
-fn public_types(code: &str) -> impl Iterator<Item = String> {
-    let lines = code.lines().filter(|line| line.starts_with("pub"));
-    let names =
-        lines.filter_map(|line| identifier_after(line, " struct ").or(identifier_after(line, " enum ")));
-    names.map(String::from)
+/// The types that are declared after this prefix.
+fn declared_types(code: &str, prefix: &str) -> BTreeSet<String> {
+    let name = |line| {
+        ["struct ", "enum ", "trait "]
+            .iter()
+            .find_map(|kind| identifier_after(line, &format!("{prefix}{kind}")))
+    };
+    code.lines().filter_map(name).map(String::from).collect()
 }
 
 /// The ways to name a method, as they stand in code without white space. They are read from the methods' own source.
@@ -65,8 +68,9 @@ impl MethodNames {
             .partition(|file| file.starts_with(&folder));
         let own_code = String::from_iter(own.iter().map(|file| product_code(file)));
         let other_code = String::from_iter(other.iter().map(|file| product_code(file)));
-        let own_types = BTreeSet::from_iter(public_types(&own_code));
-        let types = &own_types - &public_types(&other_code).collect();
+        // Only public types are exported again by other modules.
+        let own_types = declared_types(&own_code, "pub ");
+        let types = &own_types - &declared_types(&other_code, "");
 
         let build = code(&planner().join("build.rs"));
         let fields = build
