@@ -203,10 +203,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
             let named = self.named();
             // Their scores say where they belong among the tests of the files.
             let is_ranked = self.request.release() >= Release::A55b8344 && self.request.trainings > 0;
-            let tried = all(named
-                .iter()
-                .filter(|_| is_ranked)
-                .map(|&name| self.tried(name).ok_or(Pending::Waits)))?;
+            let tried = all(named.iter().filter(|_| is_ranked).map(|&name| self.tried(name)))?;
             return Ok(Searched {
                 tried,
                 finalists: Some(named),
@@ -232,7 +229,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
         if let Some(finalists) = &mut searched.finalists
             && !finalists.contains(&name)
         {
-            let own = own.ok_or(Pending::Waits)?;
+            let own = own?;
             if own.accuracy.is_some() {
                 let is_safer = |other: &Storage| {
                     let mut all = searched.tried.iter();
@@ -280,21 +277,21 @@ impl<'d, 'a> Confirming<'d, 'a> {
         Ok(Finalists { tried, nets })
     }
 
-    /// Trains and scores a candidate of a search. `None` until both its result and the reference's are known.
-    pub(crate) fn tried(&mut self, name: Storage) -> Option<Tried> {
+    /// Trains and scores a candidate of a search, and compares it with the reference.
+    pub(crate) fn tried(&mut self, name: Storage) -> Result<Tried, Pending> {
         let (request, reference) = (self.request, Storage::Files(self.draft.build.reference()));
         let (measure, images) = (request.measure, request.search_images);
         let [own, reference] = [name, reference].map(|storage| {
             match self.optional_if(storage != reference, |step| {
                 step.evaluate(storage, 0, images, false)
             }) {
-                Ok((_, evaluated)) => Some(Some([&evaluated.answers])),
-                Err(Pending::Missing(_)) => Some(None),
-                Err(Pending::Waits) => None,
+                Ok((_, evaluated)) => Ok(Some([&evaluated.answers])),
+                Err(Pending::Missing(_)) => Ok(None),
+                Err(Pending::Waits) => Err(Pending::Waits),
             }
         });
-        let is_cut = self.draft.cuts.end_choices() && matches!(own, Some(None));
-        let reference = if is_cut { Some(None) } else { reference };
+        let is_cut = self.draft.cuts.end_choices() && matches!(own, Ok(None));
+        let reference = if is_cut { Ok(None) } else { reference };
         let (own, reference) = (own?, reference?);
         let accuracy = |answers: [&Answers; 1]| Score::of(&answers, measure).accuracy;
         let qualifies = own.zip(reference).is_some_and(|(own, reference)| {
@@ -303,7 +300,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
             // A net that only guesses is close if the other classes are rare, or if the reference has learned nothing either.
             is_close && beats_guessing(&own, measure, images.total())
         });
-        Some(Tried {
+        Ok(Tried {
             name,
             accuracy: own.map(accuracy),
             qualifies,

@@ -27,7 +27,7 @@ impl Confirming<'_, '_> {
             self.request.lose + slack,
         );
         Ok(search(&field, self.request.trainings, &[], |name| {
-            self.tried(name)
+            self.tried(name).ok()
         }))
     }
 
@@ -45,7 +45,7 @@ impl Confirming<'_, '_> {
         let free = build.baselines.iter().copied().filter(is_trained);
         let free = Vec::from_iter(free.map(Storage::Files));
         Ok(search(&field, self.request.trainings, &free, |name| {
-            self.tried(name)
+            self.tried(name).ok()
         }))
     }
 }

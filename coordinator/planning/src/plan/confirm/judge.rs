@@ -255,10 +255,7 @@ impl Confirming<'_, '_> {
                 .zip(accuracies)
                 .collect())
         });
-        let best = self
-            .tried(reference)
-            .and_then(|tried| tried.accuracy)
-            .ok_or(Pending::Waits)?;
+        let best = self.tried(reference)?.accuracy.ok_or(Pending::Waits)?;
         Ok(EqualAccuracy::of([formats?, files?], best - self.request.lose))
     }
 }

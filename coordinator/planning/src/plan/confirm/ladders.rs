@@ -64,14 +64,14 @@ impl Confirming<'_, '_> {
             self.request.trainings,
             self.draft.build.lookahead(),
             &[],
-            |name| self.tried(name),
+            |name| self.tried(name).ok(),
         )
     }
 
     /// Without scores, a coarse search chooses the codec and the size. Bisection then finds the quality.
     fn search_unscored(&mut self, sizes: Vec<Vec<Encoding>>) -> Result<Searched, Pending> {
         let field = self.measured_files(sizes, ORDERING_IMAGES)?;
-        let coarse = search(&field, self.request.trainings, &[], |name| self.tried(name));
+        let coarse = search(&field, self.request.trainings, &[], |name| self.tried(name).ok());
         let Some([safer @ .., cheapest]) = coarse.finalists.as_deref() else {
             return Ok(coarse);
         };
@@ -88,7 +88,7 @@ impl Confirming<'_, '_> {
             CLOSING_TRAININGS,
             self.draft.build.lookahead(),
             &coarse.tried,
-            |name| self.tried(name),
+            |name| self.tried(name).ok(),
         );
         // If the size is what loses, no quality is safe. So the safest finalist of another kind stays.
         if let Some((finalists, &other)) = fine.finalists.as_mut().zip(safer.first())
