@@ -6,6 +6,7 @@
 //!
 //! Every reader goes to the end of its file. If members may be missing, it fails, or names the container as skipped.
 
+mod gzip;
 mod parquet;
 mod read_ahead;
 pub mod shards;
@@ -78,7 +79,7 @@ impl Format {
     /// Undoes any compression of the file as a whole.
     fn decompress<'a>(self, packed: impl Read + 'a) -> std::io::Result<Box<dyn Read + 'a>> {
         Ok(match self {
-            Format::GzipTar => Box::new(flate2::read::MultiGzDecoder::new(packed)),
+            Format::GzipTar => Box::new(gzip::Members::new(packed)),
             Format::ZstdTar => {
                 let mut stream = zstd::Decoder::new(packed)?;
                 // `zstd --long=31` needs the largest window.

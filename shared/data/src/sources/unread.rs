@@ -105,6 +105,8 @@ pub(crate) fn why_no_container(name: &str, start: &[u8]) -> String {
         "it is not a folder; import the folder with the images, and name this file with --labels"
     } else if ends_in(name, &image_file::EXTENSIONS) {
         "it is one image, not a folder; import the folder that holds the class folders"
+    } else if start.starts_with(b"PK\x07\x08") || start.starts_with(b"PK00") || ends_in(name, &["zip"]) {
+        "it does not begin like a zip file; if it is split or self-extracting, unpack it, or join it with `zip -s 0`"
     } else {
         return advice(name).unwrap_or("it is neither a folder nor a zip, tar or Parquet file".into());
     };

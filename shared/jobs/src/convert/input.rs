@@ -231,7 +231,7 @@ fn owners(inventory: &Inventory, extension: Option<&str>) -> anyhow::Result<Hash
         .find(|[one, other]| one.name == other.name)
     {
         bail!(
-            "{} has the same path as {}; convert the archives one by one, or unpack them",
+            "{} has the same path as {}; convert the archives one by one, or unpack them if one has both",
             one.entry.name,
             other.entry.name
         );
