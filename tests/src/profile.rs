@@ -4,11 +4,10 @@
 use crate::programs::PATIENCE;
 use crate::sandbox::Sandbox;
 use crate::spec::Spec;
+use imgcalc_shared::envelope;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::profile::{Access, AccessProfile, Timing};
-use imgcalc_shared::task::{ExecuteTask, Outcome, Task};
-use imgcalc_shared::training::Net;
-use imgcalc_shared::{envelope, net};
+use imgcalc_shared::task::{Outcome, Task};
 use serde::{Deserialize, Serialize};
 
 /// Kind and version of the files that `imgcalc profile export` writes.
@@ -46,26 +45,6 @@ pub fn made_up(sandbox: &Sandbox, spec: &Spec, out: &str) {
     sandbox.ask(&data_dir, &["profile", "export", "--out", out]).ok();
 
     rewrite(sandbox, out, out, |record| invent(&mut record.outcome));
-}
-
-/// Copies a synthetic profile to `out` as if it came from builds with another net.
-///
-/// # Panics
-/// If the parameters of that net cannot be counted.
-pub fn for_net(sandbox: &Sandbox, profile: &str, other: &Net, out: &str) {
-    rewrite(sandbox, profile, out, |record| {
-        let Record { task, outcome } = record;
-        if let (Task::ProfileExecute(ExecuteTask { net, classes, .. }), Outcome::ProfileExecute(profile)) =
-            (task, outcome)
-        {
-            let classes = u16::try_from(*classes).expect("a test dataset has few classes");
-            let parameters = net::parameters(other, profile.shape.channels, classes);
-            (*net, profile.parameters) = (
-                other.clone(),
-                parameters.expect("a net whose parameters can be counted"),
-            );
-        }
-    });
 }
 
 fn rewrite(sandbox: &Sandbox, from: &str, to: &str, change: impl FnMut(&mut Record)) {
