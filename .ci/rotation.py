@@ -17,7 +17,7 @@ CHANGE_HOURS = 4
 # How all code is compiled. Every suite watches this beside its own paths.
 COMPILER_SETTINGS = ".cargo"
 # The most CPU seconds of the suites in one run, which keeps CI within its time however many paths have changed.
-SECONDS_MAX = 900
+SECONDS_MAX = 650
 
 
 @dataclass

@@ -225,7 +225,7 @@ fn whole(file: &File) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// The variables that give the programs a Python with PyTorch, timm, transformers and ONNX, from `make setup-test`.
+/// The variables that give the programs a Python with PyTorch, timm, transformers and ONNX, from `make setup-test-all`.
 pub fn python_with_nets() -> [(&'static str, String); 3] {
     let path = |name: &str| crate::root().join(name).display().to_string();
     [
