@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Real images, installed by `make setup-test`.
+/// Real images, installed by `make setup-test-all`.
 const FASHION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/fashion-mnist-plain");
 
 /// What the programs report in place of measured times; `worker/src/stages/recorded.rs` describes the fields.
@@ -258,7 +258,7 @@ pub fn fashion_import<'a>(url: &'a str, limit: &'a str) -> [&'a str; 12] {
     let file = Path::new(FASHION).join("train-images-idx3-ubyte");
     assert!(
         file.is_file(),
-        "Fashion-MNIST is not set up: run `make setup-test`"
+        "Fashion-MNIST is not set up: run `make setup-test-all`"
     );
     [
         "data", "import", FASHION, "--base", url, "--name", "fashion", "--size", "32", "--limit", limit,

@@ -105,13 +105,13 @@ fn import_other(sandbox: &Sandbox) {
         .ok();
 }
 
-/// Folders with Python packages, set up by `make setup-test`.
+/// Folders with Python packages, set up by `make setup-test-all`.
 fn packages(names: &[&str]) -> String {
     let folder = |name: &&str| {
         let folder = root().join(".deps").join(name);
         assert!(
             folder.is_dir(),
-            "there is no {}; run `make setup-test`",
+            "there is no {}; run `make setup-test-all`",
             folder.display()
         );
         folder.display().to_string()

@@ -23,7 +23,7 @@ fn images_are_decoded_as_pillow_decodes_them() {
     let packages = here.join("../../.deps/python");
     assert!(
         packages.join("PIL").is_dir(),
-        "Pillow is not installed; run `make setup-test`"
+        "Pillow is not installed; run `make setup-test-all`"
     );
     let folder = tempfile::tempdir().unwrap();
     let python = Command::new("python3")

@@ -75,7 +75,7 @@ pub fn oracle(script: &str, arguments: &[usize], input: &[u8]) -> Vec<u8> {
     let packages = crate_root.join("../../.deps/python");
     assert!(
         packages.join("scipy").is_dir(),
-        "the Python packages are not installed in {}; run `make setup-test`",
+        "the Python packages are not installed in {}; run `make setup-test-all`",
         packages.display()
     );
     let mut python = Command::new("python3")
@@ -85,13 +85,13 @@ pub fn oracle(script: &str, arguments: &[usize], input: &[u8]) -> Vec<u8> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .expect("python3 must be installed; then run `make setup-test`");
+        .expect("python3 must be installed; then run `make setup-test-all`");
     // This cannot deadlock, because the scripts read all their input before they write.
     python.stdin.take().unwrap().write_all(input).unwrap();
     let output = python.wait_with_output().unwrap();
     assert!(
         output.status.success(),
-        "{script} failed; if its packages are damaged, run `make setup-test`"
+        "{script} failed; if its packages are damaged, run `make setup-test-all`"
     );
     output.stdout
 }

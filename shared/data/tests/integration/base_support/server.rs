@@ -33,7 +33,7 @@ S3Response.put_object = put_one_at_a_time
 main(['-H', '127.0.0.1', '-p', '0'])
 ";
 
-/// The folder that `make setup-test` fills. Crates at different depths include this file.
+/// The folder that `make setup-test-all` fills. Crates at different depths include this file.
 fn packages() -> Option<PathBuf> {
     let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     let mut folders = above.map(|folder| folder.join(".deps/python"));
@@ -54,7 +54,7 @@ impl S3Server {
     /// # Panics
     /// If the server is not set up or does not start.
     pub fn start() -> S3Server {
-        let packages = packages().expect("the S3 server is not set up: run `make setup-test`");
+        let packages = packages().expect("the S3 server is not set up: run `make setup-test-all`");
         // The file has no name, so nothing is left behind even if the server is never dropped.
         let output = tempfile::tempfile().expect("a file for output");
         let shared = || output.try_clone().expect("a file handle can be shared");
