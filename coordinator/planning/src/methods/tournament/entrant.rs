@@ -1,7 +1,7 @@
 //! A net on a format that competes, and what its trainings cost.
 
 use super::field::Variant;
-use super::recipe::Style;
+use super::recipe::{Style, step_share};
 use crate::search::MachineTime;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Start, TaskId, TrainTask, Trained};
@@ -69,6 +69,12 @@ impl Training {
     }
 }
 
+fn step_share_of(task: &TrainTask) -> f64 {
+    task.hyper
+        .tuning_steps()
+        .map_or(1.0, |piece| step_share(piece.frozen))
+}
+
 impl Pace {
     /// From the times of reading an image and of a forward pass.
     pub(super) fn guessed(read: f64, forward: f64) -> Pace {
@@ -104,7 +110,9 @@ impl Pace {
                     .tuning_steps()
                     .map_or(0, |piece| piece.validation_images);
                 let read = f64::from(task.images.train + joined) * self.read;
-                self.running(task.images.validation) + read + task.images_seen() as f64 * self.step
+                self.running(task.images.validation)
+                    + read
+                    + task.images_seen() as f64 * self.step * step_share_of(task)
             }
         }
     }
@@ -123,11 +131,11 @@ impl Pace {
         };
         match (trained.image_seconds, seconds) {
             (Some(step), Some(seconds)) => {
-                self.step = step;
+                self.step = step / step_share_of(task);
                 let of_steps = task.images_seen() as f64 * step;
                 scaled(self, seconds - of_steps, self.seconds(task) - of_steps);
             }
-            (Some(step), None) => self.step = step,
+            (Some(step), None) => self.step = step / step_share_of(task),
             (None, Some(seconds)) => self.step *= scaled(self, seconds, self.seconds(task)),
             (None, None) => {}
         }

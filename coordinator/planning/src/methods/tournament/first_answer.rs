@@ -3,8 +3,10 @@
 use super::TournamentPlanner;
 use super::entrant::Entrant;
 use super::field::Variant;
+use super::recipe::Style;
 use super::rounds::Halt;
-use imgcalc_shared::training::WholeNet;
+use imgcalc_shared::task::TrainTask;
+use imgcalc_shared::training::{Net, WholeNet};
 
 /// The shares of the budget for a head, and for a net without one.
 const SHARES: [f64; 2] = [0.004, 0.02];
@@ -15,6 +17,8 @@ const END_SHARE: f64 = 0.08;
 const END_SECONDS: f64 = 48.0;
 /// The share of that time that the timings and the head usually leave for it.
 const TUNING_SHARE: f64 = 0.7;
+/// A whole net that would get fewer steps than this is trained in haste.
+const HASTY_STEPS: u32 = 200;
 
 impl TournamentPlanner<'_, '_> {
     /// Trains the first net in the order that keeps the limit, briefly. Refuses the build if none does.
@@ -75,10 +79,28 @@ impl TournamentPlanner<'_, '_> {
         let entrant = &self.entrants[at];
         if entrant.head_accuracy.is_some() && self.pays_for_tuning(entrant) {
             let seconds = (self.tuning_end() - self.purse.spent()).max(self.least_rung_seconds(entrant));
-            let task = self.rung(entrant, seconds, EPOCHS_SHARE * self.images_max());
+            let task = self.first_tuning(entrant, seconds);
             self.train(vec![(at, task)]);
         }
         self.end_round()
+    }
+
+    fn first_tuning(&self, entrant: &Entrant, seconds: f64) -> TrainTask {
+        let images_max = EPOCHS_SHARE * self.images_max();
+        let usual = self.rung(entrant, seconds, images_max);
+        let is_short = usual
+            .hyper
+            .tuning_steps()
+            .is_some_and(|piece| piece.steps < HASTY_STEPS);
+        let variant = &entrant.variant;
+        if !is_short || variant.is_truncated() || matches!(variant.net, Net::Torchscript { .. }) {
+            return usual;
+        }
+        let hasty = Entrant {
+            style: Style::Hasty,
+            ..entrant.clone()
+        };
+        self.rung(&hasty, seconds, images_max)
     }
 
     fn tuning_end(&self) -> f64 {

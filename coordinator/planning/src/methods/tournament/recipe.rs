@@ -1,7 +1,7 @@
 //! The trainings of the entrants.
 
 use super::TournamentPlanner;
-use super::entrant::{Entrant, Lineage};
+use super::entrant::{Entrant, Lineage, Pace};
 use super::field::{Origin, Variant};
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::profile::class_has_gpu;
@@ -10,12 +10,16 @@ use imgcalc_shared::training::{Augment, Hyper, Net, Optimizer, Tuning, TuningSte
 
 /// AdamW's peak learning rates. A gentle training has one for whole nets, and one for truncated nets, which have more to learn.
 const GENTLE_RATES: [f64; 2] = [2e-4, 4e-4];
+const HASTY_RATE: f64 = 3.5e-4;
 const THOROUGH_RATE: f64 = 1.2e-3;
 /// A gentle training with fewer steps gets a lower rate, by their square root. It would not recover from the noise of the full one.
 const FULL_RATE_STEPS: f64 = 600.0;
 const WEIGHT_DECAY: f64 = 0.05;
 /// The share of a whole net's weights that a gentle training leaves. They see the largest pictures, so they would take a third of the time.
 const FROZEN: f64 = 0.02;
+/// The same for a hasty training, and the share of a gentle step's time that its steps then take.
+const HASTY_FROZEN: f64 = 0.2;
+const HASTY_STEP_SHARE: f64 = 0.75;
 /// On a CPU, a pretrained net on pictures of at least this many values gets half the batch, which then fits into the caches.
 const LARGE_PICTURE_VALUES: usize = 3 * 96 * 96;
 /// The largest share of the area that a crop removes, and the largest shift of a net from random weights as a share of the side.
@@ -33,6 +37,8 @@ const WINDOW_MIB: u32 = 2_048;
 pub(super) enum Style {
     /// With a low rate, and with the statistics that batch normalisation has.
     Gentle,
+    /// For a first answer that gets few steps: like a gentle training, but with a higher rate, more frozen layers and no crops.
+    Hasty,
     /// All layers and statistics change.
     Thorough,
 }
@@ -44,6 +50,24 @@ impl Style {
         } else {
             Style::Thorough
         }
+    }
+
+    /// The share of the weights that stay as they are.
+    fn frozen(self) -> f64 {
+        match self {
+            Style::Gentle => FROZEN,
+            Style::Hasty => HASTY_FROZEN,
+            Style::Thorough => 0.0,
+        }
+    }
+}
+
+/// The time of a step that leaves this share of the weights, as a share of [`Pace::step`].
+pub(super) fn step_share(frozen: f64) -> f64 {
+    if frozen >= HASTY_FROZEN {
+        HASTY_STEP_SHARE
+    } else {
+        1.0
     }
 }
 
@@ -127,19 +151,21 @@ impl TournamentPlanner<'_, '_> {
     pub(super) fn piece(&self, entrant: &Entrant, piece: Piece, mirroring: Augment) -> TrainTask {
         let build = self.draft.build;
         let variant = &entrant.variant;
-        let is_gentle = entrant.style == Style::Gentle;
+        let frozen = entrant.style.frozen();
         let batch = self.batch(entrant);
         let available = build.images.train + piece.validation_images;
-        let images = entrant
-            .pace
-            .images_within(piece.seconds, available, self.validation_images);
+        let pace = Pace {
+            step: step_share(frozen) * entrant.pace.step,
+            ..entrant.pace
+        };
+        let images = pace.images_within(piece.seconds, available, self.validation_images);
         let steps = ((images.min(piece.images_max) / f64::from(batch.min(available))) as u32).max(STEPS_MIN);
         let tuning = Tuning::Steps(TuningSteps {
             steps,
             warmup_steps: ((WARMUP_SHARE * f64::from(steps)).ceil() as u32).min(WARMUP_STEPS_MAX),
             rate_shares: piece.rate_shares,
-            frozen: if is_gentle { FROZEN } else { 0.0 },
-            keeps_statistics: is_gentle,
+            frozen,
+            keeps_statistics: entrant.style != Style::Thorough,
             validation_images: piece.validation_images,
         });
         // With the validation images, fewer training images would tilt the mixture.
@@ -166,6 +192,7 @@ impl TournamentPlanner<'_, '_> {
                     GENTLE_RATES[usize::from(variant.is_truncated())]
                         * (whole_steps / FULL_RATE_STEPS).sqrt().min(1.0)
                 }
+                Style::Hasty => HASTY_RATE,
                 Style::Thorough => THOROUGH_RATE,
             };
             hyper.learning_rate = if is_script {
@@ -203,7 +230,11 @@ impl TournamentPlanner<'_, '_> {
             rotation: 0.0,
             ..augment
         };
-        let preferred = if moves { spec } else { moved };
+        let preferred = if moves || entrant.style == Style::Hasty {
+            spec
+        } else {
+            moved
+        };
         let choices = [preferred, unturned(preferred), unturned(spec)]
             .map(|augment| augment.in_format(entrant.format, build.size));
         let is_possible =

@@ -91,7 +91,13 @@ pub fn run(build: &Build, task: &Task, slowness: f64) -> (Outcome, f64) {
         (Task::Train(train), Outcome::Train(trained)) => {
             let forward = forward(&train.net, train.input);
             let takes_steps = !matches!(train.hyper.tuning, Some(Tuning::Head | Tuning::Mirrors));
-            let each = if takes_steps { 4.0 * forward } else { forward };
+            let frozen = train.hyper.tuning_steps().map_or(0.0, |piece| piece.frozen);
+            let passes_in_step = if frozen > 0.1 { 2.8 } else { 4.0 };
+            let each = if takes_steps {
+                passes_in_step * forward
+            } else {
+                forward
+            };
             let passes = if trained.mirrors.is_some() {
                 4
             } else {

@@ -156,6 +156,22 @@ fn never_diverging(task: &Task, mut outcome: Outcome) -> Option<Outcome> {
 }
 
 #[test]
+fn only_a_first_answer_with_few_steps_is_trained_in_haste() {
+    let hasty = |slowness: fn(f64) -> f64| {
+        let mut run = Run::usual(600.0);
+        run.slowness = slowness;
+        run.change = never_diverging;
+        let plan = run.finish();
+        let tunings =
+            trainings(&plan).filter_map(|(_, task)| Some((task.hyper.tuning_steps()?, &task.hyper)));
+        let hasty = tunings.enumerate().filter(|(_, (piece, _))| piece.frozen > 0.1);
+        Vec::from_iter(hasty.map(|(nth, (_, hyper))| (nth, hyper.learning_rate, hyper.augment.crop)))
+    };
+    assert_eq!(hasty(|_| 1.0), [(0, 3.5e-4, 0.0)]);
+    assert_eq!(hasty(|_| 0.3), []);
+}
+
+#[test]
 fn the_answer_comes_early_and_the_winner_gets_most_of_the_budget() {
     for budget in [600.0, 3_000.0] {
         let mut run = Run::usual(budget);
