@@ -6,7 +6,7 @@ use super::field::Variant;
 use super::recipe::Style;
 use super::rounds::Halt;
 use imgcalc_shared::task::TrainTask;
-use imgcalc_shared::training::{Net, WholeNet};
+use imgcalc_shared::training::{Net, TuningSteps, WholeNet};
 
 /// The shares of the budget for a head, and for a net without one.
 const SHARES: [f64; 2] = [0.004, 0.02];
@@ -17,8 +17,11 @@ const END_SHARE: f64 = 0.08;
 const END_SECONDS: f64 = 48.0;
 /// The share of that time that the timings and the head usually leave for it.
 const TUNING_SHARE: f64 = 0.7;
-/// A whole net that would get fewer steps than this is trained in haste.
-const HASTY_STEPS: u32 = 200;
+/// A whole net that would get fewer gentle steps is trained in haste. That is worth it from this share of the time of the shortest rung.
+const GENTLE_STEPS_MIN: u32 = 200;
+const HASTY_RUNG_SHARE: f64 = 0.5;
+/// A gentle fine-tuning gains little from its last steps, so it plans only this share of its time, and is less likely to be late.
+const GENTLE_SHARE: f64 = 0.85;
 
 impl TournamentPlanner<'_, '_> {
     /// Trains the first net in the order that keeps the limit, briefly. Refuses the build if none does.
@@ -78,37 +81,37 @@ impl TournamentPlanner<'_, '_> {
 
         let entrant = &self.entrants[at];
         if entrant.head_accuracy.is_some() && self.pays_for_tuning(entrant) {
-            let seconds = (self.tuning_end() - self.purse.spent()).max(self.least_rung_seconds(entrant));
-            let task = self.first_tuning(entrant, seconds);
-            self.train(vec![(at, task)]);
+            self.train(vec![(at, self.first_tuning(entrant))]);
         }
         self.end_round()
     }
 
-    fn first_tuning(&self, entrant: &Entrant, seconds: f64) -> TrainTask {
+    fn first_tuning(&self, entrant: &Entrant) -> TrainTask {
+        let seconds = self.tuning_end() - self.purse.spent();
+        let least_seconds = self.least_tuning_seconds(entrant);
         let images_max = EPOCHS_SHARE * self.images_max();
-        let usual = self.rung(entrant, seconds, images_max);
-        let is_short = usual
-            .hyper
-            .tuning_steps()
-            .is_some_and(|piece| piece.steps < HASTY_STEPS);
-        let variant = &entrant.variant;
-        if !is_short || variant.is_truncated() || matches!(variant.net, Net::Torchscript { .. }) {
-            return usual;
+        let gentle = self.rung(entrant, (GENTLE_SHARE * seconds).max(least_seconds), images_max);
+        let is_short = |piece: TuningSteps| piece.steps < GENTLE_STEPS_MIN;
+        match hasty(entrant).filter(|_| gentle.hyper.tuning_steps().is_some_and(is_short)) {
+            Some(hasty) => self.rung(&hasty, seconds.max(least_seconds), images_max),
+            None => gentle,
         }
-        let hasty = Entrant {
-            style: Style::Hasty,
-            ..entrant.clone()
-        };
-        self.rung(&hasty, seconds, images_max)
     }
 
     fn tuning_end(&self) -> f64 {
         END_SECONDS.min(END_SHARE * self.purse.granted())
     }
 
+    fn least_tuning_seconds(&self, entrant: &Entrant) -> f64 {
+        let of_rung = self.least_rung_seconds(entrant);
+        let of_validation = entrant.pace.running(self.validation_images);
+        hasty(entrant).map_or(of_rung, |_| {
+            of_validation + HASTY_RUNG_SHARE * (of_rung - of_validation)
+        })
+    }
+
     fn pays_for_tuning(&self, entrant: &Entrant) -> bool {
-        self.least_rung_seconds(entrant) <= TUNING_SHARE * self.tuning_end()
+        self.least_tuning_seconds(entrant) <= TUNING_SHARE * self.tuning_end()
     }
 
     /// MobileNetV3-Large is the better start, unless a budget would shrink its pictures or its training.
@@ -133,4 +136,14 @@ impl TournamentPlanner<'_, '_> {
         });
         Ok(suits)
     }
+}
+
+/// `None` for a truncated net, which needs its early layers to learn too, and for a script, which keeps its own rate.
+fn hasty(entrant: &Entrant) -> Option<Entrant> {
+    let variant = &entrant.variant;
+    let is_whole = !variant.is_truncated() && !matches!(variant.net, Net::Torchscript { .. });
+    is_whole.then(|| Entrant {
+        style: Style::Hasty,
+        ..entrant.clone()
+    })
 }
