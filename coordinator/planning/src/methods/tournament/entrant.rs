@@ -60,6 +60,16 @@ pub(super) struct Pace {
     pub(super) step: f64,
 }
 
+impl Lineage {
+    pub(super) fn of(variant: &Variant) -> Lineage {
+        Lineage {
+            start: variant.start,
+            images_seen: 0,
+            accuracy: None,
+        }
+    }
+}
+
 impl Training {
     pub(super) fn has_seen_validation(&self) -> bool {
         self.task
@@ -145,11 +155,7 @@ impl Pace {
 impl Entrant {
     pub(super) fn new(variant: Variant, format: Format, time_us: f64, pace: Pace) -> Entrant {
         Entrant {
-            clean: Lineage {
-                start: variant.start,
-                images_seen: 0,
-                accuracy: None,
-            },
+            clean: Lineage::of(&variant),
             style: Style::of(&variant),
             variant,
             format,
@@ -200,9 +206,14 @@ impl Entrant {
         if task.input.stored_format().is_none() || task.hyper.tuning == Some(Tuning::Mirrors) {
             return;
         }
+        let is_head = task.hyper.tuning == Some(Tuning::Head);
+        // It only ranks a net that goes on from its fine-tuned weights.
+        if is_head && self.clean.images_seen > 0 {
+            self.head_accuracy = Some(trained.accuracy);
+            return;
+        }
         self.pace.learn(task, trained, took);
         self.first_forward.get_or_insert(self.pace.forward);
-        let is_head = task.hyper.tuning == Some(Tuning::Head);
         let images = if is_head { 0 } else { task.images_seen() };
         self.images_seen += images;
         let before = if training.has_seen_validation() {

@@ -1,7 +1,7 @@
 //! Which nets enter. Each gets the largest pictures that the time limit allows, and pretrained ones start frozen, with a fitted head.
 
 use super::TournamentPlanner;
-use super::entrant::Pace;
+use super::entrant::{Pace, Training};
 use super::rounds::Halt;
 use super::settings::Tournament;
 use crate::build::Build;
@@ -11,7 +11,7 @@ use imgcalc_shared::task::Start;
 use imgcalc_shared::training::WholeNet::{
     EfficientnetB0, MobilenetV4ConvSmall, Mobilenetv3Large100, Mobilenetv3Small100, Resnet18, Resnet50,
 };
-use imgcalc_shared::training::{Backbone, Detector, Net, Representation, WholeNet};
+use imgcalc_shared::training::{Backbone, Detector, Net, Representation, Tuning, WholeNet};
 use std::ops::RangeInclusive;
 
 /// The nets of the shelf and where they are cut, in the order in which a budget pays for them.
@@ -52,6 +52,8 @@ const TIMING_SECONDS: f64 = 1.2;
 /// The images for a head: the fewest for comparing nets, and the most. Both rise for many classes.
 const HEAD_IMAGES: [u32; 2] = [600, 3_000];
 const HEAD_CLASS_IMAGES: [u32; 2] = [8, 20];
+/// A head with this share of the others' images can be compared with them.
+const EQUAL_IMAGES_SHARE: f64 = 0.8;
 /// Nets from random weights fill a field that has fewer pretrained ones. If the budget is ample, so many enter anyway.
 const PRETRAINED_MIN: usize = 3;
 const UNTRAINED_MAX: usize = 4;
@@ -222,7 +224,7 @@ impl TournamentPlanner<'_, '_> {
     /// Enters as many nets as the budget pays for, and fits their heads. Returns the places of all entrants.
     pub(super) fn enter_field(&mut self) -> Result<Vec<usize>, Halt> {
         let build = self.draft.build;
-        let [least, most] = self.head_images().map(|images| images.min(build.images.train));
+        let least = self.head_images()[0].min(build.images.train);
         let seconds = (HEADS_SHARE * self.seconds_for_losers()).max(HEADS_SHARE_MIN * self.purse.left());
         let mut hopeful = self.hopeful();
         hopeful.retain(|(variant, _)| self.entrants.iter().all(|own| own.variant != *variant));
@@ -265,23 +267,46 @@ impl TournamentPlanner<'_, '_> {
             self.enter_untrained(paid.saturating_sub(chosen.len()).clamp(1, UNTRAINED_MAX))?;
         }
 
-        let unfitted =
-            |&at: &usize| self.entrants[at].variant.has_head() && self.entrants[at].clean.accuracy.is_none();
-        let unfitted = Vec::from_iter((0..self.entrants.len()).filter(unfitted));
-        let paces = || unfitted.iter().map(|&at| self.entrants[at].pace);
-        let fixed: f64 = paces()
-            .map(|pace| TIMING_SECONDS + pace.running(self.validation_images))
-            .sum();
-        let each: f64 = paces().map(|pace| pace.read + pace.forward).sum();
-        let images = (((seconds - fixed) / each) as u32).clamp(least, most);
-        let tasks = unfitted
-            .iter()
-            .map(|&at| (at, self.head(&self.entrants[at], images)));
-        self.train(tasks.collect());
-        self.end_round()?;
+        self.fit_heads(seconds)?;
         let has_failed =
             |at: usize| self.entrants[at].variant.has_head() && self.entrants[at].clean.accuracy.is_none();
         Ok((0..self.entrants.len()).filter(|&at| !has_failed(at)).collect())
+    }
+
+    /// Fits the missing heads within about this time, all on the same images. They rank the nets, so the first answer gets another head
+    /// if its own has had clearly fewer images.
+    fn fit_heads(&mut self, seconds: f64) -> Result<(), Halt> {
+        let train = self.draft.build.images.train;
+        let [least, most] = self.head_images().map(|images| images.min(train));
+        let is_unfitted =
+            |&at: &usize| self.entrants[at].variant.has_head() && self.entrants[at].clean.accuracy.is_none();
+        let mut places = Vec::from_iter((0..self.entrants.len()).filter(is_unfitted));
+        let affordable = |places: &[usize]| {
+            let paces = || places.iter().map(|&at| self.entrants[at].pace);
+            let fixed: f64 = paces()
+                .map(|pace| TIMING_SECONDS + pace.running(self.validation_images))
+                .sum();
+            let each: f64 = paces().map(|pace| pace.read + pace.forward).sum();
+            (((seconds - fixed) / each) as u32).clamp(least, most)
+        };
+        let has_too_few = |first: &&Training| {
+            first.task.hyper.tuning == Some(Tuning::Head)
+                && f64::from(first.task.images.train) < EQUAL_IMAGES_SHARE * f64::from(affordable(&places))
+        };
+        let is_ranked = self.is_first_field() && !places.is_empty();
+        let first = self.trainings.first().filter(|_| is_ranked).filter(has_too_few);
+        places.extend(first.map(|first| first.entrant));
+        let images = affordable(&places);
+        let tasks = places
+            .iter()
+            .map(|&at| (at, self.head(&self.entrants[at], images)));
+        self.train(tasks.collect());
+        self.end_round()
+    }
+
+    /// Whether no winner has been trained yet. The field is then ranked by its heads.
+    pub(super) fn is_first_field(&self) -> bool {
+        self.entrants.iter().all(|own| own.last.is_none())
     }
 
     fn smaller_detector(&self) -> Option<Variant> {

@@ -124,8 +124,9 @@ impl TournamentPlanner<'_, '_> {
         }
     }
 
+    /// For its net as it was before any training.
     pub(super) fn head(&self, entrant: &Entrant, images: u32) -> TrainTask {
-        self.tuning(entrant, entrant.clean, Tuning::Head, images)
+        self.tuning(entrant, Lineage::of(&entrant.variant), Tuning::Head, images)
     }
 
     /// A whole training, whose rate falls to 0. It never sees a mirrored image, so that the winner can be tested for those.

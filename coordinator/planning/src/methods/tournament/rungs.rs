@@ -101,7 +101,7 @@ impl TournamentPlanner<'_, '_> {
     /// not show which style suits the images, so the kinds take turns.
     fn first_rung(&mut self, mut field: Vec<usize>, count: usize) -> Vec<usize> {
         // The first answer's early training is no merit among frozen nets.
-        let is_first_field = self.entrants.iter().all(|own| own.last.is_none());
+        let is_first_field = self.is_first_field();
         let promise = |at: usize| {
             let entrant = &self.entrants[at];
             entrant

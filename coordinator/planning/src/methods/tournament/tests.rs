@@ -172,6 +172,34 @@ fn only_a_first_answer_with_few_steps_is_trained_in_haste() {
 }
 
 #[test]
+fn the_first_answer_is_ranked_by_a_head_with_as_many_images_as_the_others() {
+    let mut run = Run::usual(600.0);
+    // MobileNetV3-Large has the best head, unless it is fitted on too few images.
+    run.change = |task, outcome| {
+        let mut outcome = never_diverging(task, outcome)?;
+        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome)
+            && task.net == WholeNet::Mobilenetv3Large100.net()
+            && task.hyper.tuning == Some(Tuning::Head)
+        {
+            trained.accuracy = if task.images.train < 600 { 0.5 } else { 0.8 };
+        }
+        Some(outcome)
+    };
+    let plan = run.finish();
+    let large = WholeNet::Mobilenetv3Large100.net();
+    let own = Vec::from_iter(trainings(&plan).filter(|(_, task)| task.net == large));
+    let [(_, first_head), (tuned, _), (_, second_head), (_, rung), ..] = own[..] else {
+        panic!("it has had no rung: {own:#?}");
+    };
+    let (_, other_head) = trainings(&plan).nth(2).unwrap();
+    assert_ne!(other_head.net, large);
+    assert!(first_head.images.train < other_head.images.train);
+    assert_eq!(second_head.images, other_head.images);
+    assert_eq!(second_head.start, first_head.start);
+    assert_eq!(rung.start, Start::Weights(tuned));
+}
+
+#[test]
 fn the_answer_comes_early_and_the_winner_gets_most_of_the_budget() {
     for budget in [600.0, 3_000.0] {
         let mut run = Run::usual(budget);
