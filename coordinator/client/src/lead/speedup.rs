@@ -241,7 +241,7 @@ mod tests {
         let lead = serde_json::to_value(Summary::of(&answer)).unwrap();
         let text = |field: &str| lead[field].as_str().unwrap();
         assert_eq!(text("gain"), "Nothing is gained.");
-        assert!(text("headline").starts_with("No useful net was found"), "{lead}");
+        assert!(text("headline").starts_with("No net has proved useful"), "{lead}");
         assert!(!text("breakdown").contains("faster"), "{lead}");
     }
 

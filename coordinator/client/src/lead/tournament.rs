@@ -6,11 +6,18 @@ use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::explore::BestSoFar;
 use imgcalc_planning::methods::tournament::findings::Standings;
 
-/// The first sentences of an answer whose net has learned nothing.
+/// A lead over guessing from this size on is within chance only on very few images.
+const WIDE_LEAD: f64 = 0.2;
+
+/// The first sentences of an answer whose net is not clearly better than guessing.
 pub(super) fn useless(measure: &str, accuracy: f64, guessing: f64) -> String {
+    let advice = if accuracy >= guessing + WIDE_LEAD {
+        "Too few images were held out to rule out chance. Keep your images as they are, and add more."
+    } else {
+        "Keep your images as they are. Check their labels, add more, or raise --budget, --time or --size."
+    };
     format!(
-        "No useful net was found: the {measure} of the best is {}, and guessing scores {}. Keep your images as they are. Check \
-         their labels, add more, or raise --budget, --time or --size.",
+        "No net has proved useful: the {measure} of the best is {}, and guessing scores {}. {advice}",
         percent(Some(accuracy)),
         percent(Some(guessing))
     )
@@ -88,5 +95,18 @@ pub(super) fn add(lead: &mut Summary, found: &Confirmation, standings: &Standing
             "These augmentations cost accuracy in a test, and were left out: {}.",
             standings.harmful.join(", ")
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wide_lead_that_is_within_chance_is_blamed_on_too_few_images() {
+        let on_two_images = useless("accuracy", 1.0, 0.5);
+        assert!(on_two_images.contains("Too few images") && !on_two_images.contains("labels"));
+        let guessed = useless("accuracy", 0.51, 0.5);
+        assert!(!guessed.contains("Too few images") && guessed.contains("Check their labels"));
     }
 }

@@ -276,7 +276,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     arguments.output.print(&shown, Shown::text)?;
     if !last.beats_guessing {
         note!(
-            "warning: this net is no better than guessing, which scores {}; train for longer, or choose a denser format",
+            "warning: this net is no better than guessing, which scores {}, or was tested on too few images to show it; add images, train for longer, or choose a denser format",
             percent(Some(last.guessing))
         );
     }
