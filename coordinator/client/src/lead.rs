@@ -81,6 +81,11 @@ impl Summary {
     /// With short names, for a reader.
     pub fn short(answer: &Answer) -> Option<Summary> {
         let mut lead = Summary::of(answer)?;
+        // The warning of an untested answer says as much.
+        if answer.best_so_far.is_some() {
+            lead.gain.clear();
+            lead.breakdown.clear();
+        }
         // The headline of a faster model starts with its gain.
         if answer.faster.is_some()
             && let Some((gain, rest)) = lead.headline.split_once('\n')

@@ -57,6 +57,9 @@ pub(super) fn best_so_far(best: &BestSoFar) -> Summary {
             )
         },
         warnings,
+        // Scripts read these fields of every joint search's answer.
+        gain: "The gain over the reference has not been measured.".into(),
+        breakdown: "The speed-up has not been divided into its parts.".into(),
         ..Summary::default()
     }
 }
@@ -101,6 +104,34 @@ pub(super) fn add(lead: &mut Summary, found: &Confirmation, standings: &Standing
 #[cfg(test)]
 mod tests {
     use super::*;
+    use imgcalc_shared::digest::Digest;
+    use imgcalc_shared::format::Size;
+    use imgcalc_shared::task::{Storage, TaskId};
+    use imgcalc_shared::training::Net;
+
+    #[test]
+    fn an_untested_answer_keeps_the_fields_of_the_json() {
+        let best = BestSoFar {
+            name: Storage::Format("1x1-b8-k8-q4".parse().unwrap()),
+            size: Size::square(32),
+            net: Net::Resnet18 {},
+            task: TaskId(Digest::of(b"training")),
+            accuracy: 0.9,
+            has_seen_validation: false,
+            measure: "accuracy".into(),
+            images: 200,
+            guessing: 0.1,
+            beats_guessing: true,
+            time_us: 10.0,
+            time: None,
+            time_us_max: 20.0,
+        };
+        let lead = serde_json::to_value(best_so_far(&best)).unwrap();
+        assert!(
+            lead["gain"].is_string() && lead["breakdown"].is_string(),
+            "{lead}"
+        );
+    }
 
     #[test]
     fn a_wide_lead_that_is_within_chance_is_blamed_on_too_few_images() {
