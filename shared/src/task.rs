@@ -41,7 +41,7 @@ pub use codec::{Codec, CodecFacts, FileType};
 pub use columns::{ColumnsMade, ColumnsTask};
 pub use conversion::{ConversionOutcome, ConversionRound, ConversionStep};
 pub use convert::{ConvertStep, ConvertTask, Portion};
-pub use design::{ScoreTask, Scores, SharedNet, TableTask};
+pub use design::{MARGIN_UNITS, ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
 pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
 pub use failure::{Failure, FailureClass};
@@ -166,6 +166,14 @@ pub enum Outcome {
     ProfileFinalists(FinalistTimes),
     /// Outcome of [`Task::Score`].
     Score(Scores),
+    /// The same with [`ScoreTask::has_margins`].
+    Margins {
+        /// Of all images together.
+        scores: Scores,
+        /// For each class and each of its images, the logit of that class minus the highest other one, in [`MARGIN_UNITS`]. A
+        /// detector has none.
+        margins: Vec<Vec<i8>>,
+    },
     /// Outcome of [`Task::Table`].
     Table {
         /// The table that was learned; see [`Table::variants`].
@@ -310,7 +318,11 @@ impl Task {
             Task::Proxies(task) => images(task.images).max(net(&task.net)),
             Task::Embed(task) => images(task.images).max(V0_3.when(task.embedding.pictures)),
             Task::Supernet(task) => images(task.images).max(E82cca72.when(!task.hyper.measure.is_plain())),
-            Task::Score(task) => task.input.release().max(A55b8344.when(task.counts_scored_images)),
+            Task::Score(task) => Release::of_all([
+                task.input.release(),
+                A55b8344.when(task.counts_scored_images),
+                Release::V0_6.when(task.has_margins),
+            ]),
             Task::Table(task) => A55b8344.when(task.steps == 0),
             Task::Model(task) => task.release(),
             Task::Convert(task) if task.step.is_of_table() => Release::V0_4,
@@ -446,6 +458,7 @@ impl Outcome {
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
             | Outcome::Score(_)
+            | Outcome::Margins { .. }
             | Outcome::Probed(_)
             | Outcome::Compared(_)
             | Outcome::Sketches { .. }
@@ -479,6 +492,7 @@ impl Outcome {
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
             | Outcome::Score(_)
+            | Outcome::Margins { .. }
             | Outcome::Probed(_)
             | Outcome::Compared(_)
             | Outcome::Sketches { .. }

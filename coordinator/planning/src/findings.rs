@@ -64,9 +64,9 @@ pub struct BestSoFar {
     pub net: Net,
     /// Its training.
     pub task: TaskId,
-    /// On the validation images, 0 to 1. If it has been trained on those, this is the best accuracy from before.
+    /// On the validation images, 0 to 1. If it was trained further, this is the best accuracy from before.
     pub accuracy: f64,
-    pub has_seen_validation: bool,
+    pub was_trained_further: bool,
     /// What that measures, in words, and on how many images.
     pub measure: String,
     pub images: u32,

@@ -268,6 +268,7 @@ fn files_name(files: Files) -> String {
         divisor,
         multiplier,
         codec,
+        ..
     } = match files {
         Files::Source => return "JPEG source".into(),
         Files::SourceScaled => return "JPEG source scaled by the decoder".into(),

@@ -9,6 +9,7 @@ mod choice;
 mod coded;
 mod decode;
 mod footer;
+mod image;
 mod key;
 mod write;
 
@@ -25,8 +26,9 @@ pub use choice::Choice;
 pub use coded::CodedImages;
 pub use decode::{ChunkFacts, Decoding, SparseDecoding};
 pub use footer::Footer;
+pub use image::ColumnImage;
 pub use key::{folder, key, key_of, parse_key};
-pub use write::{write, write_coefficients, write_runs};
+pub use write::{write, write_coefficients, write_with};
 
 /// Maximum number of images in an object.
 pub const IMAGES_MAX: u32 = 65_536;
@@ -46,7 +48,7 @@ const CHUNKS_MAX: usize = 1533;
 /// Stored at both ends of the object.
 const MAGIC: Magic = Magic {
     name: "imgcalc-column",
-    version: 3,
+    version: 4,
 };
 /// Size of the footer before the chunk table, in bytes, if the quantisation is a single factor.
 const FOOTER_HEAD_BYTES: usize = 32;
@@ -54,6 +56,17 @@ const FOOTER_HEAD_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 12;
 /// Size of the trailer after the footer, in bytes.
 const TRAILER_BYTES: usize = 28;
+
+/// How the values of an object are coded. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coder {
+    /// All images together. It suits every layout, and repeated patterns.
+    Runs = 0,
+    /// Image by image, in the fewest bytes.
+    Contexts = 1,
+    /// Image by image, and the fastest to read.
+    Huffman = 2,
+}
 
 /// Description of the contents of a column object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,7 +170,7 @@ pub enum ColumnError {
         /// The first fault found in the chunk.
         fault: CodingError,
     },
-    /// The checksums hold, but an image that is coded with contexts cannot be decoded.
+    /// The checksums hold, but an image that is coded by itself cannot be decoded.
     #[error("its image {0} is damaged")]
     Image(usize),
     /// The checksum of a chunk matches, and its values have a coding of a newer release.
@@ -189,11 +202,11 @@ impl ColumnError {
 }
 
 /// The name and the version at both ends of an object.
-fn magic(quant: Quantisation, has_contexts: bool) -> Vec<u8> {
-    if has_contexts {
-        Magic { version: 3, ..MAGIC }.to_bytes()
-    } else {
-        MAGIC.holding(quant)
+fn magic(quant: Quantisation, coder: Coder) -> Vec<u8> {
+    match coder {
+        Coder::Runs => MAGIC.holding(quant),
+        Coder::Contexts => Magic { version: 3, ..MAGIC }.to_bytes(),
+        Coder::Huffman => MAGIC.to_bytes(),
     }
 }
 
@@ -202,9 +215,7 @@ fn magic(quant: Quantisation, has_contexts: bool) -> Vec<u8> {
 fn check_head(object: &[u8], footer: &Footer) -> Result<(), BadBytes> {
     match MAGIC.check(&mut Fields(object)) {
         Err(BadBytes::Newer { .. }) => Err(BadBytes::Version),
-        Ok(()) if !object.starts_with(&magic(footer.header.quant, footer.has_contexts)) => {
-            Err(BadBytes::Version)
-        }
+        Ok(()) if !object.starts_with(&magic(footer.header.quant, footer.coder)) => Err(BadBytes::Version),
         checked => checked,
     }
 }

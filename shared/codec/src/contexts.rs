@@ -12,14 +12,12 @@ mod activity;
 mod alphabet;
 #[cfg(target_arch = "x86_64")]
 mod avx2;
-mod bits;
 mod decode;
 mod encode;
 mod fit;
 mod means;
 mod plan;
 
-pub(crate) use bits::BitWriter;
 pub(crate) use decode::Decoder;
 pub(crate) use encode::Encoder;
 

@@ -27,10 +27,12 @@ pub mod prepare;
 pub mod sealed;
 pub mod sparse;
 
+mod bits;
 mod colour;
 mod contexts;
 mod dct;
 mod forward;
+mod huffman;
 mod inverse;
 mod layout;
 mod multipliers;

@@ -1,7 +1,7 @@
 //! The fastest way from values to the 8-bit picture that a model gets.
 
 use crate::sparse::{Canvas, Renderer, View};
-use crate::{CodecError, Layout, Picture, inverse::Inverse};
+use crate::{CodecError, Layout, Picture, Places, inverse::Inverse};
 use imgcalc_shared::format::{Format, Sampling};
 use multiversion::multiversion;
 use std::cell::RefCell;
@@ -18,6 +18,7 @@ pub struct PixelDecoder {
     format: Format,
     /// `None` for sampled and mirrored formats.
     renderer: Option<Renderer>,
+    places: Places,
 }
 
 impl PixelDecoder {
@@ -28,6 +29,7 @@ impl PixelDecoder {
         Ok(PixelDecoder {
             layout,
             format,
+            places: Places::new(layout, format.keep()),
             renderer: can_render
                 .then(|| Renderer::of_full_size(layout, format))
                 .transpose()?,
@@ -46,8 +48,9 @@ impl PixelDecoder {
         };
         BUFFERS.with_borrow_mut(|(canvas, planes)| {
             planes.resize(renderer.values(), 0);
-            renderer.zeros(canvas).copy_from_slice(values);
-            renderer.finish_bytes(&View::whole(self.layout.size()), canvas, planes);
+            self.places
+                .fill(&self.layout.split(values, keep), renderer.planes(canvas));
+            renderer.render_bytes(&View::whole(self.layout.size()), canvas, planes);
             let mut samples = planes.clone();
             if self.layout.channels() == 3 {
                 interleave(planes, samples.as_chunks_mut().0);

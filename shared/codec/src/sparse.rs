@@ -77,15 +77,18 @@ impl Packing {
     }
 
     /// Appends the entries of the values at these positions.
-    pub(crate) fn extend(self, entries: &mut Vec<u32>, positions: &[u32], values: &[i16]) {
+    #[inline(always)]
+    pub(crate) fn extend(self, entries: &mut Vec<u32>, values: impl Iterator<Item = (u32, i16)> + Clone) {
         let shift = self.position_bits();
-        let pairs = positions.iter().zip(values);
-        if entries::magnitudes(values) > self.value_max() {
-            pairs.for_each(|(&position, &value)| self.push(entries, position, value));
-        } else {
-            entries.extend(
-                pairs.map(|(position, &value)| (i32::from(value) << shift).cast_unsigned() | position),
-            );
+        let start = entries.len();
+        let mut magnitudes = 0;
+        entries.extend(values.clone().map(|(position, value)| {
+            magnitudes |= value.unsigned_abs();
+            i32::from(value).wrapping_shl(shift).cast_unsigned() | position
+        }));
+        if i32::from(magnitudes) > self.value_max() {
+            entries.truncate(start);
+            values.for_each(|(position, value)| self.push(entries, position, value));
         }
     }
 

@@ -89,6 +89,8 @@ pub enum InputError {
     Undecodable(String),
     #[error(transparent)]
     Codec(#[from] CodecError),
+    #[error("its columns cannot be read: {0}")]
+    Column(#[from] imgcalc_codec::column::ColumnError),
     #[error("this net was deployed with --files, and takes only ordinary image files")]
     NeedsOrdinaryFile,
     #[error("this model's limit was not proved for converted images; send the original image files")]

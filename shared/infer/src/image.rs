@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
+use imgcalc_codec::column::ColumnImage;
 use imgcalc_codec::encoded::is_encoded;
 use imgcalc_codec::image_file::{Decoded, Levels, ScaledReader};
 use imgcalc_codec::{Picture, prepare};
@@ -42,6 +43,8 @@ pub enum Input {
     Values(Vec<i16>),
     /// The first of those values, and the file that is read only if a step needs more.
     Prefix(Vec<i16>, PathBuf),
+    /// Like [`Input::Values`], but still coded. One of our own nets gets them without any copy.
+    Column(ColumnImage),
 }
 
 /// What an [`Input`] turns out to hold.
@@ -60,6 +63,8 @@ pub struct Image {
     input: Input,
     /// From [`Image::decode_ahead`].
     first: Vec<i16>,
+    /// Those of an [`Input::Column`].
+    values: OnceLock<Vec<i16>>,
     /// The contents of its path.
     file: OnceLock<Vec<u8>>,
     stored: OnceLock<Picture>,
@@ -76,6 +81,7 @@ impl Image {
             package: Arc::clone(package),
             input,
             first: Vec::new(),
+            values: OnceLock::new(),
             file: OnceLock::new(),
             stored: OnceLock::new(),
             scaled: Mutex::default(),
@@ -107,6 +113,7 @@ impl Image {
             Input::File(file) => file,
             Input::Pixels(picture) => return Ok(Contents::Pixels(picture)),
             Input::Values(values) => return Ok(Contents::Values(values)),
+            Input::Column(image) => return Ok(Contents::Values(self.values_of(image)?)),
         };
         Ok(if is_encoded(file) {
             Contents::Converted(file)
@@ -115,11 +122,16 @@ impl Image {
         })
     }
 
+    fn values_of(&self, image: &ColumnImage) -> Result<&Vec<i16>, InputError> {
+        cached(&self.values, || Ok(image.values()?))
+    }
+
     /// Refuses values that could not reach the last step. Otherwise, only the audit's coin would decide whether they fail.
     pub(crate) fn check_values(&self) -> Result<(), InputError> {
         let (values, is_prefix) = match &self.input {
             Input::Values(values) => (values, false),
             Input::Prefix(values, _) => (values, true),
+            Input::Column(image) => (self.values_of(image)?, false),
             Input::Path(_) | Input::File(_) | Input::Pixels(_) => return Ok(()),
         };
         if !is_prefix || self.package.reads_pixels() {
@@ -143,6 +155,7 @@ impl Image {
         let needed = planes::layout(package)?.values(keep);
         let known = match &self.input {
             Input::Values(values) | Input::Prefix(values, _) => values,
+            Input::Column(image) => self.values_of(image)?,
             Input::Path(_) | Input::File(_) | Input::Pixels(_) => &self.first,
         };
         if let Some(values) = known.get(..needed) {
@@ -179,6 +192,13 @@ impl Image {
 
     /// What a step gets of it. `step` describes an early net of its package, or is that package.
     pub fn prepare(&self, step: &Package) -> Result<Prepared, InputError> {
+        if let Input::Column(image) = &self.input
+            && step.model.is_none()
+            && !step.reads_pixels()
+            && image.keep() == step.format.keep()
+        {
+            return Ok(Prepared::Column(image.clone()));
+        }
         let takes_pixels = step.reads_pixels()
             || step.students.is_some()
                 && matches!(self.contents()?, Contents::Original(_) | Contents::Pixels(_));

@@ -3,7 +3,7 @@
 use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES};
 use crate::devices::{Batch, DeviceReport, Request};
 use crate::model::{ModelSession, check_finite, sigmoid, softmax};
-use crate::planes::{self, Prepared};
+use crate::planes::{self, Planes, Prepared};
 use crate::prediction::{Prediction, Shortlist};
 use crate::session::{Session, Values};
 use crate::{Error, InputError};
@@ -196,7 +196,8 @@ impl Net {
         let mut planes = Vec::with_capacity(images.len());
         for image in images {
             match image {
-                Prepared::Planes(own) if own.len() == values => planes.push(&own[..]),
+                Prepared::Planes(own) if own.len() == values => planes.push(Planes::Decoded(own)),
+                Prepared::Column(own) => planes.push(Planes::Coded(own)),
                 Prepared::Planes(_) | Prepared::Values(_) | Prepared::Picture(_) => {
                     return Err(InputError::OtherNet.into());
                 }
@@ -229,11 +230,14 @@ impl Net {
         self.predict_planes(&self.images_in(planes))
     }
 
-    fn images_in<'a>(&self, planes: &'a [i16]) -> Vec<&'a [i16]> {
-        planes.chunks(self.package.shape().values()).collect()
+    fn images_in<'a>(&self, planes: &'a [i16]) -> Vec<Planes<'a>> {
+        planes
+            .chunks(self.package.shape().values())
+            .map(Planes::Decoded)
+            .collect()
     }
 
-    fn predict_planes(&self, images: &[&[i16]]) -> Result<Vec<Prediction>, Error> {
+    fn predict_planes(&self, images: &[Planes]) -> Result<Vec<Prediction>, Error> {
         let Body::Graph(session, reading) = &self.body else {
             return Err(InputError::OtherNet.into());
         };
@@ -257,7 +261,7 @@ impl Net {
     }
 
     /// A graph's input for the first of these images. Blank ones fill the batch.
-    fn inputs(&self, images: &[&[i16]], batch: Batch) -> Result<Values, Error> {
+    fn inputs(&self, images: &[Planes], batch: Batch) -> Result<Values, Error> {
         let shape = self.package.shape();
         let sides = [
             batch.computed,
@@ -267,10 +271,7 @@ impl Net {
         ];
         let mut planes = Vec::with_capacity(batch.computed * shape.values());
         for image in images.iter().take(batch.taken) {
-            if image.len() != shape.values() {
-                return Err(InputError::OtherNet.into());
-            }
-            planes.extend_from_slice(image);
+            image.append_to(&mut planes, shape.values())?;
         }
         planes.resize(batch.computed * shape.values(), 0);
         let tensor = match self.package.variant.input {
@@ -331,7 +332,9 @@ impl PackagedModel {
             (Prepared::Values(values), Some(decoder)) => {
                 planes::picture(values, decoder, &self.model).map(Cow::Owned)
             }
-            (Prepared::Values(_), None) | (Prepared::Planes(_), _) => Err(InputError::OtherNet),
+            (Prepared::Values(_), None) | (Prepared::Planes(_) | Prepared::Column(_), _) => {
+                Err(InputError::OtherNet)
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! Lays pixels and values out as a net reads them.
 
 use imgcalc_codec::batch::Batch;
+use imgcalc_codec::column::ColumnImage;
 use imgcalc_codec::{Layout, Picture, PixelDecoder, place, prepare};
 use imgcalc_shared::dataset::SIDE_MAX;
 use imgcalc_shared::format::{Format, Size};
@@ -14,6 +15,8 @@ use crate::InputError;
 pub enum Prepared {
     /// For one of our own nets.
     Planes(Vec<i16>),
+    /// The same, until they are decoded into the net's batch.
+    Column(ColumnImage),
     /// For a model, in storage order. They take less room in a queue than their picture.
     Values(Vec<i16>),
     /// A model's input.
@@ -25,8 +28,32 @@ impl Prepared {
     pub fn values(&self) -> usize {
         match self {
             Prepared::Planes(values) | Prepared::Values(values) => values.len(),
+            Prepared::Column(image) => image.plane_values(),
             Prepared::Picture(picture) => picture.samples.len(),
         }
+    }
+}
+
+/// The planes of one image for one of our own nets.
+#[derive(Clone, Copy)]
+pub(crate) enum Planes<'a> {
+    Decoded(&'a [i16]),
+    Coded(&'a ColumnImage),
+}
+
+impl Planes<'_> {
+    /// Fails unless they have this many values.
+    pub(crate) fn append_to(self, batch: &mut Vec<i16>, values: usize) -> Result<(), InputError> {
+        match self {
+            Planes::Decoded(planes) if planes.len() == values => batch.extend_from_slice(planes),
+            Planes::Decoded(_) => return Err(InputError::OtherNet),
+            Planes::Coded(image) => {
+                let start = batch.len();
+                batch.resize(start + values, 0);
+                image.planes(&mut batch[start..])?;
+            }
+        }
+        Ok(())
     }
 }
 

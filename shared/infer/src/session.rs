@@ -92,7 +92,15 @@ impl Session {
         inputs: impl Fn(Batch) -> Result<Values, Error>,
     ) -> Result<(Values, Batch), Error> {
         let run = |position: usize, inputs: &Values| self.run_on(position, inputs);
-        as_net_time(|| self.devices.run(request, inputs, run))
+        // Making the inputs may decode them.
+        let making = Cell::new(Duration::ZERO);
+        let inputs = |batch: Batch| {
+            let start = Instant::now();
+            inputs(batch).inspect(|_| making.update(|time| time + start.elapsed()))
+        };
+        let result = as_net_time(|| self.devices.run(request, inputs, run));
+        NET_TIME.set(NET_TIME.get().saturating_sub(making.get()));
+        result
     }
 
     /// See [`Devices::warm_up`].

@@ -48,17 +48,26 @@ pub(crate) fn pack<T: Serialize>(value: &T) -> anyhow::Result<Vec<u8>> {
     Ok(zstd::bulk::compress(&seal(value), 1)?)
 }
 
+/// The contents of a Zstandard frame.
+pub(crate) fn unpacked(frame: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut contents = Vec::new();
+    let most = GROWTH_MAX * frame.len() as u64;
+    zstd::Decoder::with_buffer(frame)?
+        .take(most)
+        .read_to_end(&mut contents)?;
+    if frame.is_empty() || contents.len() as u64 == most {
+        return Err(std::io::ErrorKind::InvalidData.into());
+    }
+    Ok(contents)
+}
+
 /// Opens what [`seal`] or [`pack`] has made. `key` is for the error.
 pub(crate) fn open<T: DeserializeOwned>(out: &Base, key: &str, stored: &[u8]) -> anyhow::Result<T> {
-    let mut unpacked = Vec::new();
-    let mut bytes = stored;
-    if stored.starts_with(&ZSTD_MAGIC) {
-        // The envelope notices what is missing.
-        let _ = zstd::Decoder::with_buffer(stored)?
-            .take(GROWTH_MAX * stored.len() as u64)
-            .read_to_end(&mut unpacked);
-        bytes = &unpacked;
-    }
+    // The envelope notices what is missing.
+    let unpacked = stored
+        .starts_with(&ZSTD_MAGIC)
+        .then(|| unpacked(stored).unwrap_or_default());
+    let bytes = unpacked.as_deref().unwrap_or(stored);
     Ok(envelope::open_long(WHAT, VERSION, bytes)
         .map_err(|why| unreadable::failure(format!("{key} in {}", out.url()), "is", &why))?)
 }

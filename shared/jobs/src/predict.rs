@@ -35,6 +35,7 @@ mod lock;
 mod overview;
 mod partial;
 mod place;
+mod plain_items;
 mod pool;
 mod publish;
 mod records;

@@ -41,7 +41,13 @@ pub struct ScoreTask {
     /// Whether bytes are counted on the validation images, which are encoded anyway, instead of training images.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counts_scored_images: bool,
+    /// Whether the outcome is [`Outcome::Margins`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_margins: bool,
 }
+
+/// The units of a margin that make one logit.
+pub const MARGIN_UNITS: f64 = 16.0;
 
 /// The outcome of a [`ScoreTask`].
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -75,6 +81,8 @@ impl TableTask {
     pub const BATCH: u32 = 32;
     /// Batches on which the sensitivity is measured.
     const SENSITIVITY_BATCHES: u32 = 4;
+    /// The images in those.
+    pub const SENSITIVITY_IMAGES: u32 = TableTask::SENSITIVITY_BATCHES * TableTask::BATCH;
 
     /// The number of batches that pass through the net.
     pub fn batches(&self) -> u32 {
@@ -113,8 +121,15 @@ impl Kind for ScoreTask {
     }
 
     fn accepts(&self, outcome: &Outcome) -> bool {
-        let Outcome::Score(scores) = outcome else {
-            return false;
+        let scores = match outcome {
+            Outcome::Score(scores) if !self.has_margins => scores,
+            Outcome::Margins { scores, margins }
+                if self.has_margins
+                    && margins.iter().flatten().count() <= self.shared.images.validation as usize =>
+            {
+                scores
+            }
+            _ => return false,
         };
         let shares = [scores.accuracy, scores.confidence, scores.guessing];
         shares.into_iter().all(is_share) && scores.bytes.is_finite() && scores.bytes >= 0.0
@@ -125,12 +140,20 @@ impl Kind for ScoreTask {
             Input::Format(format) => Some(format),
             Input::Pixels | Input::Encoded(_) => None,
         };
-        Outcome::Score(Scores {
+        let scores = Scores {
             accuracy: guess.accuracy,
             confidence: guess.accuracy,
             guessing: 0.0,
             bytes: (guess.bytes)(format),
-        })
+        };
+        if self.has_margins {
+            Outcome::Margins {
+                scores,
+                margins: Vec::new(),
+            }
+        } else {
+            Outcome::Score(scores)
+        }
     }
 }
 

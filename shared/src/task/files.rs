@@ -26,7 +26,11 @@ pub struct Encoding {
     pub multiplier: u8,
     /// The compression.
     pub codec: Codec,
+    /// Whether it is scaled with the Lanczos filter instead of the bilinear one, written `jpeg-75/2-lanczos`. It needs a divisor above 1.
+    pub is_sharp: bool,
 }
+
+const SHARP: &str = "-lanczos";
 
 /// The text does not name a kind of file that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,7 +38,7 @@ pub struct Encoding {
     "{0:?} is not a known kind of file; write jpeg-source, jpeg-source-scaled, jpeg-75, jpeg-scaled-75/2, jpeg-dct-75, \
      jpeg-dct-75-top24, jpeg444-75, webp-75, webp-sharp-75, avif-50, avif444-50, tfrecord-75, \
      png, jxl, npz, raw, gzip, or webp-75/2 and webp-75x3/4 for a half \
-     and three quarters of the height and width"
+     and three quarters of the height and width, and webp-75/2-lanczos for a sharper filter"
 )]
 pub struct BadFiles(String);
 
@@ -69,6 +73,7 @@ impl Encoding {
             divisor,
             multiplier: 1,
             codec,
+            is_sharp: false,
         }
     }
 
@@ -112,10 +117,11 @@ impl Encoding {
 impl fmt::Display for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whole = self.codec.to_string();
+        let filter = if self.is_sharp { SHARP } else { "" };
         match (self.multiplier, self.divisor) {
             (1, 1) => f.pad(&whole),
-            (1, divisor) => f.pad(&format!("{whole}/{divisor}")),
-            (multiplier, divisor) => f.pad(&format!("{whole}x{multiplier}/{divisor}")),
+            (1, divisor) => f.pad(&format!("{whole}/{divisor}{filter}")),
+            (multiplier, divisor) => f.pad(&format!("{whole}x{multiplier}/{divisor}{filter}")),
         }
     }
 }
@@ -135,7 +141,8 @@ impl FromStr for Encoding {
 
     fn from_str(text: &str) -> Result<Self, BadFiles> {
         let parts = || {
-            let (rest, divisor) = match text.split_once('/') {
+            let plain = text.strip_suffix(SHARP);
+            let (rest, divisor) = match plain.unwrap_or(text).split_once('/') {
                 Some((rest, divisor)) => (rest, divisor.parse().ok()?),
                 None => (text, 1),
             };
@@ -153,6 +160,7 @@ impl FromStr for Encoding {
                 divisor,
                 multiplier,
                 codec,
+                is_sharp: plain.is_some() && codec.quality().is_some(),
             };
             let is_valid = if multiplier == 1 {
                 codec.facts().divisors.contains(&divisor)
@@ -198,6 +206,7 @@ mod tests {
             "jpeg-50/8",
             "webp-50x3/4",
             "jpeg-50x5/16",
+            "jpeg444-50x5/16-lanczos",
             "jpeg-scaled-75/2",
             "jpeg-dct-75",
             "tfrecord-75",
@@ -229,6 +238,8 @@ mod tests {
             "webp-75x3",
             "pngx3/4",
             "webp-75/",
+            "webp-75-lanczos",
+            "png/2-lanczos",
             "source",
         ] {
             let error = text.parse::<Files>().unwrap_err().to_string();

@@ -66,7 +66,8 @@ impl Input {
             Input::Format(format) => Release::E82cca72.when(format.has_table()),
             Input::Encoded(own) => Release::E82cca72
                 .when(own.multiplier != 1)
-                .max(own.codec.facts().release),
+                .max(own.codec.facts().release)
+                .max(Release::V0_6.when(own.is_sharp)),
             Input::Pixels => Release::Af1066c7,
         }
     }

@@ -1,7 +1,9 @@
 //! Writes rows as a Parquet file. Lists have the standard three levels, so that every reader takes them as lists.
 
-use super::cells::{Cells, Column, Shape, Type, cell};
+use super::cells::{Column, Shape, Type, cell};
+use super::view::{ClassRow, TableRow};
 use anyhow::Context;
+use bytes::Bytes;
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, DoubleType, FloatType, Int32Type};
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
@@ -24,8 +26,9 @@ pub struct ParquetWriter {
     kind: Type,
     /// The definition level of a value that is there: 1, or 3 in a list.
     depth: i16,
-    texts: Vec<ByteArray>,
-    text_bytes: usize,
+    /// All texts, and where each ends.
+    text: Vec<u8>,
+    text_ends: Vec<usize>,
     reals: Vec<f32>,
     doubles: Vec<f64>,
     wholes: Vec<i32>,
@@ -37,7 +40,7 @@ impl ParquetWriter {
     pub fn write(
         file: &mut (dyn Write + Send),
         columns: &[Column],
-        rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+        rows: &mut dyn Iterator<Item = anyhow::Result<TableRow<'_>>>,
     ) -> anyhow::Result<()> {
         let types = columns.iter().map(type_of).collect::<anyhow::Result<_>>()?;
         let schema = SchemaType::group_type_builder("answers")
@@ -58,13 +61,18 @@ impl ParquetWriter {
         let mut rows = rows.peekable();
         while rows.peek().is_some() {
             let mut fields: Vec<ParquetWriter> = columns.iter().flat_map(fields).collect();
-            for cells in rows.by_ref().take(GROUP_ROWS) {
-                let cells = cells?;
-                fields
-                    .iter_mut()
-                    .for_each(|field| field.add(cell(&cells, &field.column).unwrap_or(&Value::Null)));
+            for row in rows.by_ref().take(GROUP_ROWS) {
+                let row = row?;
+                for field in &mut fields {
+                    match &row {
+                        TableRow::Class(row) => field.add_of_class(row),
+                        TableRow::Cells(cells) => {
+                            field.add(cell(cells, &field.column).unwrap_or(&Value::Null))
+                        }
+                    }
+                }
                 if fields.iter().map(|field| field.definitions.len()).sum::<usize>() > GROUP_VALUES
-                    || fields.iter().any(|field| field.text_bytes > GROUP_TEXT_BYTES)
+                    || fields.iter().any(|field| field.text.len() > GROUP_TEXT_BYTES)
                 {
                     break;
                 }
@@ -77,6 +85,23 @@ impl ParquetWriter {
         }
         out.close()?;
         Ok(())
+    }
+
+    fn add_of_class(&mut self, row: &ClassRow) {
+        match &*self.column {
+            "file" => self.push_text(&row.file),
+            "class" => self.push_text(row.class),
+            "step" => self.push_text(row.step()),
+            "confidence" => self.reals.push(row.confidence),
+            _ => return self.add(&Value::Null),
+        }
+        self.definitions.push(1);
+        self.repetitions.push(0);
+    }
+
+    fn push_text(&mut self, text: &str) {
+        self.text.extend(text.as_bytes());
+        self.text_ends.push(self.text.len());
     }
 
     fn add(&mut self, cell: &Value) {
@@ -100,13 +125,12 @@ impl ParquetWriter {
     fn push(&mut self, value: &Value) -> bool {
         match (self.kind, value) {
             (_, Value::Null) => return false,
-            (Type::Text, Value::String(text)) => self.texts.push(text.as_str().into()),
-            (Type::Text, other) => self.texts.push(other.to_string().into_bytes().into()),
+            (Type::Text, Value::String(text)) => self.push_text(text),
+            (Type::Text, other) => self.push_text(&other.to_string()),
             (Type::Real, number) => self.reals.push(number.as_f64().unwrap_or(f64::NAN) as f32),
             (Type::Double, number) => self.doubles.push(number.as_f64().unwrap_or(f64::NAN)),
             (Type::Whole, number) => self.wholes.push(number.as_i64().unwrap_or(0) as i32),
         }
-        self.text_bytes += self.texts.last().map_or(0, ByteArray::len);
         true
     }
 
@@ -114,9 +138,11 @@ impl ParquetWriter {
         let definitions = Some(&self.definitions[..]);
         let repetitions = (self.depth > 1).then_some(&self.repetitions[..]);
         match self.kind {
-            Type::Text => out
-                .typed::<ByteArrayType>()
-                .write_batch(&self.texts, definitions, repetitions),
+            Type::Text => {
+                let texts = slices(self.text, &self.text_ends);
+                out.typed::<ByteArrayType>()
+                    .write_batch(&texts, definitions, repetitions)
+            }
             Type::Real => out
                 .typed::<FloatType>()
                 .write_batch(&self.reals, definitions, repetitions),
@@ -131,14 +157,24 @@ impl ParquetWriter {
     }
 }
 
+/// The parts of `all` that end at these places.
+pub(crate) fn slices(all: Vec<u8>, ends: &[usize]) -> Vec<ByteArray> {
+    let all = Bytes::from(all);
+    let starts = std::iter::once(&0).chain(ends);
+    starts
+        .zip(ends)
+        .map(|(&start, &end)| all.slice(start..end).into())
+        .collect()
+}
+
 fn fields((column, shape): &Column) -> Vec<ParquetWriter> {
     let new = |field: Option<&'static str>, kind: Type, depth: i16| ParquetWriter {
         column: column.clone(),
         field,
         kind,
         depth,
-        texts: Vec::new(),
-        text_bytes: 0,
+        text: Vec::new(),
+        text_ends: Vec::new(),
         reals: Vec::new(),
         doubles: Vec::new(),
         wholes: Vec::new(),

@@ -7,7 +7,7 @@ mod released;
 pub use extras::object_rows;
 pub use kept::{Dissent, Finding, KeptAnswer, KeptObject};
 
-use super::cells::{Cells, Extras, FULL_MASKS};
+use super::cells::{Cells, Extras, FULL_MASKS, is_yes_or_no};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Answer;
 use imgcalc_shared::package::Package;
@@ -25,6 +25,42 @@ pub struct View {
     /// Whether the table holds numbers as float32, and not as text.
     is_binary: bool,
     extras: Extras,
+}
+
+/// A row of a table.
+#[derive(Debug)]
+pub enum TableRow<'a> {
+    Class(ClassRow<'a>),
+    Cells(Cells),
+}
+
+/// The usual row of a classifier. Making its [`Cells`] would take longer than decoding a small image.
+#[derive(Debug)]
+pub struct ClassRow<'a> {
+    pub file: String,
+    pub class: &'a str,
+    pub confidence: f32,
+    answer: KeptAnswer,
+}
+
+impl ClassRow<'_> {
+    pub fn step(&self) -> &str {
+        self.answer.plain_step().unwrap_or_default()
+    }
+}
+
+impl TableRow<'_> {
+    pub fn into_cells(self) -> Cells {
+        match self {
+            TableRow::Class(row) => record([
+                ("class", row.class.into()),
+                ("confidence", real(row.confidence)),
+                ("step", row.step().into()),
+                ("file", row.file.into()),
+            ]),
+            TableRow::Cells(cells) => cells,
+        }
+    }
 }
 
 impl View {
@@ -68,6 +104,29 @@ impl View {
             && header.choices.is_none_or(|only| only == self.choices)
             && !(self.has_full_masks && header.lacks_full_masks)
             && self.reaches_extras(answer)
+    }
+
+    /// The row of a file whose answer [reaches](View::reaches) this view.
+    pub fn row(&self, file: String, answer: KeptAnswer) -> anyhow::Result<TableRow<'_>> {
+        let is_usual = self.package.answer() == Answer::Class
+            && self.extras == Extras::default()
+            && threshold_of(&self.package).is_none()
+            && !is_yes_or_no(&self.package)
+            && answer.plain_step().is_some();
+        let best = answer.scores().next().filter(|_| is_usual);
+        if let Some((class, confidence)) = best
+            && let Some(class) = self.package.classes.get(usize::from(class))
+        {
+            return Ok(TableRow::Class(ClassRow {
+                file,
+                class,
+                confidence,
+                answer,
+            }));
+        }
+        let mut cells = self.cells(&answer)?;
+        cells.insert("file".into(), file.into());
+        Ok(TableRow::Cells(cells))
     }
 
     /// All cells but `file`, for an answer that [reaches](View::reaches) this view.

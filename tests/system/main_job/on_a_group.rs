@@ -156,5 +156,52 @@ fn a_joint_search_survives_a_killed_leader_and_worker_and_its_package_scores_as_
         encoded.stderr.contains(&format!("photos stands for {format}")),
         "{encoded:?}"
     );
+    let chain = list(&joint["tournament"]["chain"]);
+    let bytes_of = |name: &Value| number(chain.iter().find(|link| link["name"] == *name).unwrap(), "bytes");
+    assert!(
+        bytes_of(&used["name"]) < bytes_of(&chain[0]["name"]),
+        "{chain:#?}"
+    );
+    let curve = group.ask(&["explore", "photos"]).ok().stdout;
+    assert!(
+        curve.contains("estimated loss") && curve.contains(text(&found["rival"], "name")),
+        "{curve}"
+    );
+
+    assert_columns_need_no_source(&mut group, format);
     group.end();
+}
+
+/// Either coder gives the table of the files.
+fn assert_columns_need_no_source(group: &mut Group, format: &str) {
+    let sandbox = group.sandbox;
+    group
+        .ask(&["deploy", "photos", "--format", format, "--out=format.onnx"])
+        .ok();
+    let predict = |arguments: &[&str], out: &str| {
+        let summary = sandbox
+            .imgcalc(
+                &[
+                    &["predict"],
+                    arguments,
+                    &["--model=format.onnx", "--json", "--out", out],
+                ]
+                .concat(),
+            )
+            .json();
+        let table = std::fs::read_to_string(sandbox.path(out)).unwrap();
+        let classes = table
+            .lines()
+            .map(|row| row.split(',').take(2).collect::<Vec<_>>().join(","));
+        (number(&summary, "from_columns") as usize, Vec::from_iter(classes))
+    };
+    let (_, expected) = predict(&["photos/test"], "files.csv");
+    for more in [&["--out=fast"][..], &["--out=small", "--smallest"]] {
+        let convert = ["convert", "photos/test", "--like=photos", "--as", format];
+        group.ask(&[&convert[..], more].concat()).ok();
+    }
+    let expected = (TEST_IMAGES, expected);
+    assert_eq!(predict(&["fast", "--no-listing"], "unlisted.csv"), expected);
+    std::fs::remove_dir_all(sandbox.path("photos")).unwrap();
+    assert_eq!(predict(&["small"], "gone.csv"), expected);
 }

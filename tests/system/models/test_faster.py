@@ -86,6 +86,7 @@ def assert_columns_give_the_table_of_the_files():
     assert all(sure.get(Path(one["file"]), one["class"]) == one["class"] for one in by_host if Path(one["file"]) != changed)
     assert "not the columns" in run(f"predict photos --columns columns {MODEL} --out plain.csv").stderr
     assert "not the columns" not in run(f"predict photos --columns columns {MODEL} --faster --out other.csv").stderr
+    assert "students are unsure" in run("predict columns --no-listing --model photos-model.onnx --out alone.csv", fails=True).stderr
     for file in Path("photos").rglob("*.*"):
         file.touch()
     assert "240 images were read from their files" in run("predict columns --model photos-model.onnx --out copied.csv").stderr

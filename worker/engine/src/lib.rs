@@ -41,7 +41,7 @@ pub use measure::{Clock, Execution, execute_times, pixel_transfer_times, transfe
 pub use native::exit;
 pub use net::{Definition, ScriptCheck, parameters};
 pub use proxies::proxies;
-pub use shared_net::{SharedNet, TableLearner};
+pub use shared_net::{Judged, SharedNet, TableLearner};
 pub use steps::step_times;
 pub use team::Team;
 pub use train::{

@@ -16,6 +16,16 @@ use tch::{Device, Kind, Tensor};
 /// Maximum number of images whose statistics are taken together.
 const CALIBRATION_BATCH: usize = 64;
 
+/// What a net has made of one image.
+#[derive(Clone, Copy, Debug)]
+pub struct Judged {
+    pub is_right: bool,
+    /// The probability that it gives the image's class.
+    pub chance: f64,
+    /// The logit of that class minus the highest other one. It is not a number if the net has overflowed.
+    pub margin: f64,
+}
+
 /// A net for pictures of one shape, from any format or file.
 pub struct SharedNet {
     network: Network,
@@ -97,8 +107,8 @@ impl SharedNet {
         detector::detect(&self.network, &self.input(planes.blocks())?, planes)
     }
 
-    /// For each image, whether the net finds its class, and the probability that it gives that class.
-    pub fn judge(&self, planes: &Planes, labels: &[u16]) -> Result<Vec<(bool, f64)>, EngineError> {
+    /// How the net does on each image.
+    pub fn judge(&self, planes: &Planes, labels: &[u16]) -> Result<Vec<Judged>, EngineError> {
         let (input, mut found) = (self.input(planes.blocks())?, Vec::with_capacity(labels.len()));
         let labels = classes(labels)?;
         for_each_batch(&self.network, &input, planes, ALL, |logits, batch| {
@@ -107,13 +117,27 @@ impl SharedNet {
             let chances = logits
                 .f_softmax(1, Kind::Double)?
                 .f_gather(1, &labels.f_unsqueeze(1)?, false)?;
+            let own = labels.f_unsqueeze(1)?;
+            let best_other = logits
+                .f_scatter_value(1, &own, f64::NEG_INFINITY)?
+                .f_amax([1].as_slice(), true)?;
+            let margins = logits
+                .f_gather(1, &own, false)?
+                .f_sub(&best_other)?
+                .f_to_kind(Kind::Double)?;
+            let margins = Vec::<f64>::try_from(margins.f_view([-1])?.f_to_device(Device::Cpu)?)?;
             let right = Vec::<bool>::try_from(right.f_to_device(Device::Cpu)?)?;
             let chances = Vec::<f64>::try_from(chances.f_view([-1])?.f_to_device(Device::Cpu)?)?;
             // A net whose statistics do not suit the input may overflow.
             let chances = chances
                 .into_iter()
                 .map(|chance| if chance.is_finite() { chance } else { 0.0 });
-            found.extend(right.into_iter().zip(chances));
+            let judged = |((is_right, chance), margin): ((bool, f64), f64)| Judged {
+                is_right,
+                chance,
+                margin,
+            };
+            found.extend(right.into_iter().zip(chances).zip(margins).map(judged));
             Ok(())
         })?;
         Ok(found)

@@ -13,13 +13,15 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Plan, Results, Stage};
 use imgcalc_program::note;
-use imgcalc_shared::task::{Outcome, Task, TaskId};
+use imgcalc_shared::task::{Outcome, Task, TaskId, TrainTask};
 use imgcalc_shared::training::Tuning;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
+/// An accuracy on fewer of the validation images is not shown.
+const SCORED_MIN: u32 = 32;
 /// Time between two lines of progress without a terminal.
 pub(crate) const LINE_EVERY: Duration = Duration::from_secs(45);
 
@@ -155,7 +157,13 @@ impl Watch {
             }
             if let Outcome::Train(trained) = outcome {
                 // The shared net is validated on plain pixels, which says little about its score on any format.
-                let accuracy = if matches!(&planned.task, Task::Train(task) if !task.mix.is_empty()) {
+                // A link of a tournament's chain is checked on very few images, and scored afterwards.
+                let is_unscored = |task: &TrainTask| {
+                    !task.mix.is_empty()
+                        || task.hyper.tuning.is_some()
+                            && task.images.validation < view.build.images.validation.min(SCORED_MIN)
+                };
+                let accuracy = if matches!(&planned.task, Task::Train(task) if is_unscored(task)) {
                     String::new()
                 } else if view.build.faster().is_some() {
                     format!("same answers {}, ", percent(Some(trained.accuracy)))

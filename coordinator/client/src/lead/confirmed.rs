@@ -177,7 +177,20 @@ pub(super) fn about_avif(found: &Confirmation, rival: &Contender) -> &'static st
         Avif::NotCompared => {
             " AVIF was not compared: it is turned off in the spec, or libavif is missing, which `pip install pillow` brings."
         }
-        Avif::TooSlow => " AVIF was not compared, nor was WebP, because JPEG decodes faster.",
+        Avif::TooSlow => match found.joint.as_ref().and_then(|joint| joint.tournament.as_ref()) {
+            None => " AVIF was not compared, nor was WebP, because JPEG decodes faster.",
+            Some(standings)
+                if standings
+                    .chain
+                    .iter()
+                    .any(|link| link.name.input().codec().is_some_and(Codec::is_avif)) =>
+            {
+                ""
+            }
+            Some(_) => {
+                " AVIF was not compared, because it misses the limit or the budget did not pay for it."
+            }
+        },
     }
 }
 
@@ -262,7 +275,7 @@ pub(super) fn worst_class(winner: &Contender) -> String {
 fn training(found: &Confirmation) -> String {
     if let Some(joint) = found.joint.as_ref().filter(|joint| joint.tournament.is_some()) {
         let adapted = if found.rival.is_some() {
-            ", and was then briefly adapted to the JPEG files"
+            ", and was then briefly adapted to the format and to the files"
         } else {
             ", and was not tried on JPEG files"
         };

@@ -95,6 +95,7 @@ fn to_file(model: &Model, encoding: Encoding) -> Vec<String> {
         multiplier,
         divisor,
         codec,
+        ..
     } = encoding;
     if divisor > 1 {
         lines.push(format!(

@@ -107,9 +107,11 @@ fn resizing(build: &Build, encoding: Encoding) -> Option<String> {
             encoding.rounded_up(build.size),
         ))?,
     };
-    // A model gets enlarged files. A trained net has seen images that were shrunk with the bilinear filter.
+    // A model gets enlarged files. A trained net has seen images that were shrunk with the filter of its files.
     let filter = if build.model.is_some() {
         "BICUBIC"
+    } else if encoding.is_sharp {
+        "LANCZOS"
     } else {
         "BILINEAR"
     };

@@ -2,9 +2,9 @@
 
 use super::Summary;
 use crate::units::{self, grouped, percent};
-use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
 use imgcalc_planning::explore::BestSoFar;
-use imgcalc_planning::methods::tournament::findings::Standings;
+use imgcalc_planning::methods::tournament::findings::{Link, Standings};
 
 /// A lead over guessing from this size on is within chance only on very few images.
 const WIDE_LEAD: f64 = 0.2;
@@ -24,8 +24,8 @@ pub(super) fn useless(measure: &str, accuracy: f64, guessing: f64) -> String {
 }
 
 pub(super) fn best_so_far(best: &BestSoFar) -> Summary {
-    let since = if best.has_seen_validation {
-        ", before it was trained further, also on those"
+    let since = if best.was_trained_further {
+        ", before it was trained further"
     } else {
         ""
     };
@@ -70,21 +70,8 @@ pub(super) fn add(lead: &mut Summary, found: &Confirmation, standings: &Standing
     if entrants > 1 && found.winner != Winner::Reference {
         lead.headline += &format!(" It won among {entrants} entrants.");
     }
-    if let Some(rival) = found
-        .rival
-        .as_ref()
-        .filter(|_| found.winner == Winner::Format && found.format.beats_guessing)
-        && rival.bytes < found.format.bytes
-        && rival.accuracy >= found.format.accuracy
-        && found
-            .joint
-            .as_ref()
-            .is_some_and(|joint| joint.admits(rival.speed.time_us))
-    {
-        lead.headline += &format!(
-            " JPEG files did as well in fewer bytes; `imgcalc deploy --files {}` packages their net.",
-            rival.name
-        );
+    if found.winner != Winner::Reference && !found.is_useless() {
+        add_chain(lead, found, standings);
     }
     if !standings.missing_nets.is_empty() {
         lead.warnings.push(format!(
@@ -97,6 +84,47 @@ pub(super) fn add(lead: &mut Summary, found: &Confirmation, standings: &Standing
         lead.notes.push(format!(
             "These augmentations cost accuracy in a test, and were left out: {}.",
             standings.harmful.join(", ")
+        ));
+    }
+}
+
+/// Says how the answer's bytes compare, and which limits the chain has missed.
+fn add_chain(lead: &mut Summary, found: &Confirmation, standings: &Standings) {
+    let used = found.used();
+    let link_of = |contender: &Contender| standings.chain.iter().find(|link| link.task == contender.task);
+    let Some(link) = link_of(used) else {
+        lead.warnings.push("The budget did not pay for smaller formats, so this one is larger than it needs to be. A larger --budget continues.".into());
+        return;
+    };
+    let is_within = |link: &Link| link.loss <= standings.lose;
+    let other = if found.winner == Winner::Format {
+        found.rival.as_ref()
+    } else {
+        Some(&found.format)
+    };
+    lead.headline += &format!(" An image takes {}", units::bytes(used.bytes));
+    if let Some(other) = other.filter(|other| is_within(link) && link_of(other).is_some_and(is_within)) {
+        let which = if other.name.format().is_some() {
+            "format"
+        } else {
+            "ordinary files"
+        };
+        lead.headline += &format!(
+            ", against {} in the smallest {which} that kept the accuracy",
+            units::bytes(other.bytes)
+        );
+    }
+    lead.headline += ".";
+    if let Some(most) = standings.bytes_max.filter(|&most| used.bytes > most) {
+        lead.warnings.push(format!(
+            "That is more than the {} that --bytes allows. A larger --budget tries more formats, and a lower --time gives smaller pictures.",
+            units::bytes(most)
+        ));
+    }
+    if !is_within(link) {
+        lead.warnings.push(format!(
+            "Keeping to --bytes costs an estimated {:.1} points.",
+            100.0 * link.loss
         ));
     }
 }
@@ -117,7 +145,7 @@ mod tests {
             net: Net::Resnet18 {},
             task: TaskId(Digest::of(b"training")),
             accuracy: 0.9,
-            has_seen_validation: false,
+            was_trained_further: false,
             measure: "accuracy".into(),
             images: 200,
             guessing: 0.1,

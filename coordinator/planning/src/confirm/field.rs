@@ -126,6 +126,7 @@ fn at_every_size(codecs: &[(Codec, &[u8])]) -> Vec<Vec<Encoding>> {
                     divisor,
                     multiplier,
                     codec,
+                    is_sharp: false,
                 })
                 .collect()
         })

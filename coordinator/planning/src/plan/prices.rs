@@ -11,7 +11,9 @@ use std::collections::BTreeMap;
 
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::net::NETS_PER_STEP;
-use imgcalc_shared::task::{AlternatingTask, FasterStep, ModelStep, Outcome, Task, TaskId, TrainTask};
+use imgcalc_shared::task::{
+    AlternatingTask, Codec, FasterStep, FileType, ModelStep, Outcome, Task, TaskId, TrainTask,
+};
 use imgcalc_shared::training::{InputShape, Net};
 
 use super::work::FORWARD_SHARE;
@@ -401,6 +403,17 @@ pub(crate) fn encoding(build: &Build, areas: f64) -> f64 {
 /// The list price of writing and reading an image as a file that is not AVIF.
 pub(crate) fn coding(build: &Build, area: f64) -> f64 {
     CODEC_PIXEL_SECONDS * area * pixels(build) / threads(build)
+}
+
+/// The same for any codec.
+pub(crate) fn file_coding(build: &Build, codec: Codec, area: f64) -> f64 {
+    let factor = match codec.facts().file_type {
+        Some(FileType::Avif) => AVIF_PIXEL_SECONDS / CODEC_PIXEL_SECONDS,
+        Some(FileType::Webp) => 3.0,
+        Some(FileType::Jpeg) => 0.4,
+        Some(FileType::Png) | None => 1.0,
+    };
+    factor * coding(build, area)
 }
 
 /// The list price of decoding an image on one core.

@@ -213,7 +213,7 @@ fn bytes(input: &Input) -> usize {
     match input {
         Input::File(file) => file.len(),
         Input::Pixels(picture) => picture.samples.len(),
-        Input::Path(_) | Input::Values(_) | Input::Prefix(..) => 0,
+        Input::Path(_) | Input::Values(_) | Input::Prefix(..) | Input::Column(_) => 0,
     }
 }
 

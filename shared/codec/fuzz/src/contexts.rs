@@ -1,7 +1,7 @@
-//! A valid column object or codebook with contexts and positions, which is altered and gets correct checksums.
+//! A valid column object or codebook whose images are coded one by one, and have positions. It is altered and gets correct checksums.
 //!
 //! ```text
-//! u8 bit 0: a codebook │ piece: changes, each a u16 place and a u8 to add │ the code of a small file, and values to write
+//! u8 bit 0: a codebook, or else bit 1: Huffman codes │ piece: changes, each a u16 place and a u8 to add │ the code of a small file, and values to write
 //! ```
 
 use super::codebook::{assert_round_trip, small_file};
@@ -10,15 +10,15 @@ use super::memory::{VALUES_MAX, assert_readable, within};
 use super::{object, sealed, seeds};
 use imgcalc_codec::Layout;
 use imgcalc_codec::codebook::Codebook;
-use imgcalc_codec::column::{self, ColumnError, Footer, Header};
+use imgcalc_codec::column::{self, Coder, ColumnError, Footer, Header};
 use imgcalc_shared::format::{Format, Size};
 use std::sync::LazyLock;
 
 /// For the tables, the decoder's buffers, and the steps of the largest blocks.
 const BYTES_MAX: usize = 16 << 20;
 
-/// The object, the codebook without its checksum, and the code of a small file.
-static VALID: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
+/// The object with contexts, the codebook without its checksum, the object with Huffman codes, and the code of a small file.
+static VALID: LazyLock<[Vec<u8>; 4]> = LazyLock::new(|| {
     let format: Format = "1x1-b4-square-k4-q2-tgggggggg-p44444.40004.40004.40004.44444"
         .parse()
         .expect("a format");
@@ -45,16 +45,25 @@ static VALID: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
         first_image: 0,
         images: 350,
     };
-    let object = column::write(&header, &images).expect("the values match the header");
-    assert_eq!(read_column(&object), Ok(true));
+    let object = |coder: Coder, count: u32| {
+        let header = Header {
+            images: count,
+            ..header
+        };
+        let object = column::write_with(coder, &header, &images[..count as usize])
+            .expect("the values match the header");
+        assert_eq!(read_column(&object), Ok(true));
+        object
+    };
     let codebook = Codebook::fit(layout, format, &images).expect("the values match the layout");
     let file = codebook
         .write(images[0].clone())
         .expect("the values match the layout");
     let bytes = codebook.to_bytes();
     [
-        object,
+        object(Coder::Contexts, 350),
         bytes[..bytes.len() - 8].into(),
+        object(Coder::Huffman, 120),
         file[5..file.len() - 4].into(),
     ]
 });
@@ -62,8 +71,9 @@ static VALID: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
 /// Panics if reading the altered object reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
-    let is_codebook = input.byte() & 1 == 1;
-    let mut bytes = VALID[usize::from(is_codebook)].clone();
+    let which = input.byte();
+    let is_codebook = which & 1 == 1;
+    let mut bytes = VALID[if is_codebook { 1 } else { usize::from(which & 2) }].clone();
     for &[low, high, change] in input.piece().as_chunks().0 {
         let place = usize::from(u16::from_le_bytes([low, high])) % bytes.len();
         bytes[place] = bytes[place].wrapping_add(change);
@@ -79,7 +89,7 @@ pub fn check(input: &[u8]) {
     }
 }
 
-/// Returns whether it has decoded images with contexts.
+/// Returns whether it has decoded single images.
 fn read_column(object: &[u8]) -> Result<bool, ColumnError> {
     let footer = Footer::read(object.len() as u64, object)?;
     let Header {
@@ -87,13 +97,24 @@ fn read_column(object: &[u8]) -> Result<bool, ColumnError> {
     } = *footer.header();
     let Some(coded) = footer
         .coded_images(object, keep, quant)?
-        .filter(|_| footer.layout().values(keep) <= VALUES_MAX)
+        .filter(|_| footer.layout().plane_values(keep) <= VALUES_MAX)
     else {
         return Ok(false);
     };
     let mut buffers = Default::default();
-    for image in [0, images / 2, images - 1] {
-        coded.entries(object, image as usize, &mut Vec::new(), &mut buffers)?;
+    let mut planes = vec![0; footer.layout().plane_values(keep)];
+    for image in [0, images / 2, images - 1].map(|image| image as usize) {
+        let placed = coded.planes_into(object, image, &mut planes, &mut buffers);
+        assert_eq!(
+            coded.entries(object, image, &mut Vec::new(), &mut buffers),
+            placed
+        );
+        placed?;
+    }
+    // Values of later rings must not be written.
+    if let Some(first) = footer.coded_images(object, keep.div_ceil(2), quant)? {
+        let planes = &mut planes[..footer.layout().plane_values(keep.div_ceil(2))];
+        first.planes_into(object, 0, planes, &mut buffers)?;
     }
     Ok(true)
 }
@@ -118,15 +139,15 @@ fn read_small(bytes: &[u8], code: &[u8]) {
     assert_round_trip(&codebook, even.chain([0; 50]).cycle().take(values).collect());
 }
 
-/// Both, with changes that add nothing yet: in their heads, their models and their ends.
+/// Each, with changes that add nothing yet: in their heads, their models and their ends.
 pub fn seeds() -> Vec<Vec<u8>> {
     let seed = |which: u8| {
         let mut seed = vec![which];
         let end = VALID[usize::from(which)].len() as u16;
         let changes = [20, 130, 300, end - 200].map(|place| [place as u8, (place >> 8) as u8, 0]);
         put_piece(changes.as_flattened(), &mut seed);
-        seed.extend(VALID[2].iter().filter(|_| which == 1));
+        seed.extend(VALID[3].iter().filter(|_| which == 1));
         seed
     };
-    vec![seed(0), seed(1)]
+    vec![seed(0), seed(1), seed(2)]
 }

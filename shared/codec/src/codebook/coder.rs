@@ -2,6 +2,7 @@
 
 use super::binary::{Counter, Decoder, Encoder};
 use super::model::{CONTEXTS, Model};
+use crate::bits::BitWriter;
 use crate::encoded::EncodedError;
 use crate::multipliers::Multipliers;
 use crate::sealed::{BadBytes, Fields};
@@ -82,7 +83,7 @@ impl Coder {
                 encoder.finish()
             }
             Coder::Contexts(model) => {
-                let mut writer = contexts::BitWriter::default();
+                let mut writer = BitWriter::default();
                 contexts::Encoder::default().write(model, values, std::slice::from_mut(&mut writer));
                 [head, writer.finish()].concat()
             }

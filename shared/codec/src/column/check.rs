@@ -1,6 +1,6 @@
 //! Finds all faults in an object. A normal read, by contrast, stops at the first one.
 
-use super::{CodedImages, ColumnError, Footer, check_head};
+use super::{CodedImages, Coder, ColumnError, Footer, check_head};
 use crate::coding::{CodingError, PIECE_VALUES, RunDecoder, Workspace};
 use crate::sealed::{BadBytes, checksum};
 
@@ -26,7 +26,7 @@ impl Footer {
                 if checksum(bytes) != chunk.checksum {
                     return Err(BadBytes::Checksum.into());
                 }
-                if self.has_contexts {
+                if self.coder != Coder::Runs {
                     return Ok(());
                 }
                 let mut decoder = RunDecoder::open(bytes, self.layout.shape(), chunk.values, &mut workspace)?;
@@ -41,7 +41,7 @@ impl Footer {
             let fault = decode().err();
             faults.extend(fault.map(|fault| ColumnError::of_chunk(diagonal, channel, fault)));
         }
-        if self.has_contexts && faults.is_empty() {
+        if self.coder != Coder::Runs && faults.is_empty() {
             faults.extend(
                 CodedImages::open(self, object, self.header.keep, self.header.quant)
                     .and_then(|images| images.check(object))

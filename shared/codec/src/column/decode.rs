@@ -7,9 +7,9 @@ mod sparse;
 
 pub use sparse::SparseDecoding;
 
-use super::{ColumnError, Footer, check_head};
+use super::coded::ImageBuffers;
+use super::{Coder, ColumnError, Footer, check_head};
 use crate::coding::{Coding, CodingError, RunDecoder, Shape, Workspace};
-use crate::contexts::Decoder;
 use crate::multipliers::Multipliers;
 use crate::sealed::{BadBytes, checksum};
 use crate::{CodecError, Places, Quantiser};
@@ -32,7 +32,7 @@ pub struct Decoding {
     batch: Vec<i16>,
     /// Values of a few images, gathered in one place.
     gathered: Vec<i16>,
-    contexts: Decoder,
+    image: ImageBuffers,
 }
 
 /// Facts about one chunk, as shown by `imgcalc data stats`.
@@ -61,7 +61,7 @@ impl Decoding {
             workspaces: Vec::new(),
             batch: Vec::new(),
             gathered: Vec::new(),
-            contexts: Decoder::default(),
+            image: ImageBuffers::default(),
         }
     }
 }
@@ -95,7 +95,7 @@ impl Footer {
             let found = out.len();
             return Err(CodecError::Count { expected, found }.into());
         }
-        if self.has_contexts {
+        if self.coder != Coder::Runs {
             let mut image = 0;
             return self.each_image(prefix, keep, quant, 0..self.header.images, buffers, |runs| {
                 let mut start = 0;
@@ -148,7 +148,7 @@ impl Footer {
     }
 
     /// Like [`Footer::decode`], for the images at these places, which must rise. Images that the object lacks are left out.
-    pub fn decode_some(
+    pub(super) fn decode_some(
         &self,
         prefix: &[u8],
         keep: u16,
@@ -215,8 +215,14 @@ impl Footer {
         if found != expected {
             return Err(CodecError::Count { expected, found }.into());
         }
-        let places = Places::new(self.layout, keep);
         let mut planes = out.chunks_exact_mut(image_values);
+        if let Some(coded) = self.coded_images(prefix, keep, quant)? {
+            return images.zip(planes).try_for_each(|(image, planes)| {
+                planes.fill(0);
+                coded.planes(prefix, image as usize, planes, &mut buffers.image)
+            });
+        }
+        let places = Places::new(self.layout, keep);
         self.each_image(prefix, keep, quant, images, buffers, |runs| {
             if let Some(planes) = planes.next() {
                 places.fill(runs, planes);
@@ -228,10 +234,10 @@ impl Footer {
     pub fn chunk_facts(&self, object: &[u8]) -> Result<Vec<ChunkFacts>, ColumnError> {
         let chunks = self.verified(object, self.header.keep)?;
         let facts = chunks.iter().zip(&self.chunks).map(|(chunk, entry)| {
-            let (coding, differences) = if self.has_contexts {
-                (Coding::Contexts, false)
-            } else {
-                Coding::of(chunk.bytes).map_err(|error| chunk.damaged(error))?
+            let (coding, differences) = match self.coder {
+                Coder::Runs => Coding::of(chunk.bytes).map_err(|error| chunk.damaged(error))?,
+                Coder::Contexts => (Coding::Contexts, false),
+                Coder::Huffman => (Coding::Huffman, false),
             };
             Ok(ChunkFacts {
                 diagonal: chunk.diagonal,

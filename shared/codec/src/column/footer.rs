@@ -1,6 +1,6 @@
 //! Parses the end of a column object without doing I/O.
 
-use super::{ColumnError, ENTRY_BYTES, Header, MAGIC, TRAILER_BYTES, check_head};
+use super::{Coder, ColumnError, ENTRY_BYTES, Header, MAGIC, TRAILER_BYTES, check_head};
 use crate::Layout;
 use crate::coding;
 use crate::sealed::{BadBytes, Fields, Magic, checksum};
@@ -11,8 +11,7 @@ use std::ops::Range;
 pub struct Footer {
     pub(super) header: Header,
     pub(super) layout: Layout,
-    /// Whether the images are coded with contexts, and not as runs.
-    pub(super) has_contexts: bool,
+    pub(super) coder: Coder,
     /// In prefix order.
     pub(super) chunks: Vec<Chunk>,
 }
@@ -56,6 +55,11 @@ impl Footer {
         &self.header
     }
 
+    /// How the values are coded.
+    pub fn coder(&self) -> Coder {
+        self.coder
+    }
+
     /// Positions of the values of each image.
     pub fn layout(&self) -> Layout {
         self.layout
@@ -88,9 +92,10 @@ impl Footer {
         };
         header.checked_layout()?;
         let count = usize::from(fields.u16()?);
-        let has_contexts = match fields.u16()? {
-            0 => false,
-            1 => true,
+        let coder = match fields.u16()? {
+            0 => Coder::Runs,
+            1 => Coder::Contexts,
+            2 => Coder::Huffman,
             _ => return Err(ColumnError::Footer("its coder is unknown")),
         };
         let expected = usize::from(header.keep) * usize::from(header.channels);
@@ -105,7 +110,7 @@ impl Footer {
             let (bytes, checksum) = (fields.u32()?, fields.u64()?);
             // The header has been checked, so all chunks together have at most 2³⁰ values.
             let values = layout.run_values(diagonal) * header.images as usize;
-            if !has_contexts && bytes as usize > coding::run_bytes_max(values) {
+            if coder == Coder::Runs && bytes as usize > coding::run_bytes_max(values) {
                 return Err(ColumnError::Footer(
                     "a chunk has more bytes than its values could possibly need",
                 ));
@@ -124,7 +129,7 @@ impl Footer {
         Ok(Footer {
             header,
             layout,
-            has_contexts,
+            coder,
             chunks,
         })
     }

@@ -20,39 +20,41 @@
 //! ```
 //!
 //! The prefix for a keep extends from offset 0 to the end of its last chunk; there are no gaps between chunks.
-//! Within a chunk, the values of an image are contiguous and in storage order. With coder 1, the chunks hold what the module `coded` describes.
+//! Within a chunk, the values of an image are contiguous and in storage order. With coders 1 and 2, the chunks hold what the module `coded` describes.
 
-use super::{ColumnError, Header, coded, magic};
+use super::{Coder, ColumnError, Header, coded, magic};
 use crate::coding;
 use crate::multipliers::Multipliers;
 use crate::sealed::checksum;
 use crate::{CodecError, Layout, Quantiser, quantiser};
 use imgcalc_shared::format::Quantisation;
 
-/// Number of images on which the two coders are compared.
+/// Number of images on which a coder is compared with runs.
 const COMPARED: usize = 32;
+/// Runs replace the fast coder only if it takes this many times their bytes.
+const SPEED_FACTOR: f64 = 1.15;
 
 /// Creates the object for these images. Each image is given as its values in storage order, for the header's
-/// keep or a larger one, already divided by the header's factor.
+/// keep or a larger one, already divided by the header's factor. It uses [`Coder::Huffman`].
 pub fn write(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_object(header, images, Quantisation::NONE, true)
+    write_object(header, images, Quantisation::NONE, Coder::Huffman)
 }
 
-/// Like [`write()`], but never codes with contexts. The object is larger, and is read in a fraction of the time.
-pub fn write_runs(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_object(header, images, Quantisation::NONE, false)
+/// Like [`write()`], with this coder. Images that it does not suit are written as runs.
+pub fn write_with(coder: Coder, header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
+    write_object(header, images, Quantisation::NONE, coder)
 }
 
 /// Like [`write()`], but takes undivided coefficients and divides them by the header's factor.
 pub fn write_coefficients(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_object(header, images, header.quant, true)
+    write_object(header, images, header.quant, Coder::Huffman)
 }
 
 fn write_object(
     header: &Header,
     images: &[Vec<i16>],
     quant: Quantisation,
-    tries_contexts: bool,
+    wanted: Coder,
 ) -> Result<Vec<u8>, ColumnError> {
     let layout = header.checked_layout()?;
     if images.len() != header.images as usize {
@@ -74,23 +76,24 @@ fn write_object(
         multipliers.remove(0, &mut values).map(|()| values)
     };
     let as_runs = |images: &[Vec<i16>]| runs(layout, header.keep, images, &quantiser, &multipliers);
-    let mut with_contexts = if tries_contexts {
-        coded::write(header, layout, stored)?
-    } else {
-        None
-    };
-    if let Some((chunks, bits)) = &with_contexts {
+    let mut by_image = coded::write(wanted, header, layout, stored)?;
+    if let Some((chunks, bits)) = &by_image {
         // Runs win on repeated patterns, as in drawings, and on images with hardly any values.
         let compared = &images[..images.len().min(COMPARED)];
         let run_bytes = as_runs(compared)?.concat().len();
         let shared = chunks.iter().map(Vec::len).sum::<usize>() - bits.iter().sum::<usize>() / 8;
         let own = bits[..compared.len()].iter().sum::<usize>() / 8 + shared * compared.len() / images.len();
-        with_contexts.take_if(|_| run_bytes <= own);
+        let factor = if wanted == Coder::Huffman {
+            SPEED_FACTOR
+        } else {
+            1.0
+        };
+        by_image.take_if(|_| factor * run_bytes as f64 <= own as f64);
     }
-    let has_contexts = with_contexts.is_some();
-    let mut object = magic(header.quant, has_contexts);
+    let coder = if by_image.is_some() { wanted } else { Coder::Runs };
+    let mut object = magic(header.quant, coder);
     let mut table = Vec::new();
-    for chunk in with_contexts.map_or_else(|| as_runs(images), |(chunks, _)| Ok(chunks))? {
+    for chunk in by_image.map_or_else(|| as_runs(images), |(chunks, _)| Ok(chunks))? {
         // Cannot overflow: a run has at most 2²⁸ values, and the coding adds less than 1 % to incompressible data.
         table.extend((chunk.len() as u32).to_le_bytes());
         table.extend(checksum(&chunk).to_le_bytes());
@@ -104,13 +107,13 @@ fn write_object(
     footer.extend(header.first_image.to_le_bytes());
     footer.extend(header.images.to_le_bytes());
     footer.extend(chunks.to_le_bytes());
-    footer.extend(u16::from(has_contexts).to_le_bytes());
+    footer.extend((coder as u16).to_le_bytes());
     footer.extend(table);
 
     object.extend_from_slice(&footer);
     object.extend((footer.len() as u32).to_le_bytes());
     object.extend(checksum(&footer).to_le_bytes());
-    object.extend(magic(header.quant, has_contexts));
+    object.extend(magic(header.quant, coder));
     Ok(object)
 }
 

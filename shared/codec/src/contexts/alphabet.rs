@@ -4,8 +4,8 @@
 //! as plain bits. So an alphabet can code what its sample did not have.
 
 use super::activity::LEVELS;
-use super::bits::BitReader;
 use super::plan::QUAD;
+use crate::bits::BitReader;
 use crate::coding::CodingError;
 use std::sync::OnceLock;
 

@@ -6,9 +6,9 @@
 
 use super::activity::{self, Activity, LEVELS};
 use super::alphabet::{self, GOING_ON, LARGE, MEANS, Reader, SLOT_BITS, STATES, Table};
-use super::bits::BitReader;
 use super::plan::{QUAD, Step};
 use super::{BLOCKS_MAX, Model, means};
+use crate::bits::BitReader;
 use crate::coding::{CodingError, unzigzag};
 use crate::staged::staged;
 use multiversion::multiversion;

@@ -4,7 +4,8 @@ use super::activity::{Activity, LEVELS};
 use super::alphabet::{self, GOING_ON, MEANS, SLOT_BITS, STATES};
 use super::decode::{Item, QUADS, covering};
 use super::plan::{QUAD, Step};
-use super::{BitWriter, Model, Predictor, means};
+use super::{Model, Predictor, means};
+use crate::bits::BitWriter;
 use crate::coding::zigzag;
 use multiversion::multiversion;
 

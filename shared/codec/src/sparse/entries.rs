@@ -106,7 +106,7 @@ impl Entries {
 
 /// All bits that are set in any magnitude.
 #[multiversion(targets("x86_64+avx2"))]
-pub(super) fn magnitudes(values: &[i16]) -> i32 {
+fn magnitudes(values: &[i16]) -> i32 {
     values
         .iter()
         .fold(0, |all, value| all | value.unsigned_abs())

@@ -1,11 +1,11 @@
-//! Turns the entries of an image into a normalised picture, with its augmentation, and without making any other picture first.
+//! Turns the values of an image into a normalised picture, with its augmentation, and without making any other picture first.
 //!
 //! All steps are linear, and rows and columns are independent. So the values are [spread](super::spread) along the rows, and then
 //! each tile of the result sums the rows that are in use. One row of blocks is done at a time, so that it stays in the cache. As in a
 //! build, floats are neither rounded nor clamped.
 
-use super::axis::Axis;
-use super::spread::{Blocks, COLUMNS, Cells, ROWS, Row, Spreader, add, plus};
+use super::axis::{Axis, Shape, Tile};
+use super::spread::{Band, COLUMNS, Cells, ROWS, Row, Source, Spreader, add, plus, spread};
 use super::{Packing, View};
 use crate::round::nearest;
 use crate::staged::staged;
@@ -14,6 +14,7 @@ use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::training::Normalisation;
 use multiversion::multiversion;
 use std::f64::consts::PI;
+use std::sync::OnceLock;
 
 /// Leaves pixels in the range from 0 to 255.
 const LEVELS: Normalisation = Normalisation {
@@ -42,9 +43,8 @@ impl Sample for u8 {
 
 #[derive(Clone, Copy, Debug)]
 struct Colours {
-    /// Channel of the result × stored channel.
-    weights: [[f32; 3]; 3],
-    /// What is added to each channel of the result.
+    /// What each channel of the result is multiplied by, and what is then added.
+    scales: [f32; 3],
     offsets: [f32; 3],
 }
 
@@ -59,15 +59,14 @@ impl Colours {
         };
         let mean = by_channel(normalisation.mean);
         let std = by_channel(normalisation.std);
-        let levels = [[1.0, 0.0, 0.0], [0.0, 1.0, 0.0], [0.0, 0.0, 1.0]].map(levels_of);
         Colours {
-            weights: [0, 1, 2].map(|made| levels.map(|levels| (levels[made] / (255.0 * std[made])) as f32)),
+            scales: std.map(|std| (1.0 / (255.0 * std)) as f32),
             offsets: [0, 1, 2].map(|made| ((128.0 / 255.0 - mean[made]) / std[made]) as f32),
         }
     }
 }
 
-/// The inverse transform of a block to this many pixels: pixel × frequency.
+/// The inverse transform of a block to this many pixels: pixel × frequency. Zeros fill the last band.
 fn waves(format: Format, pixels: u16) -> Vec<f32> {
     let wave = |pixel: u16, frequency: u16| {
         let scale = if frequency == 0 { 1.0 } else { 2.0 } / f64::from(format.block());
@@ -75,7 +74,15 @@ fn waves(format: Format, pixels: u16) -> Vec<f32> {
             as f32
     };
     (0..pixels)
-        .flat_map(|pixel| (0..format.side()).map(move |frequency| wave(pixel, frequency)))
+        .flat_map(|pixel| {
+            (0..format.side().next_multiple_of(ROWS as u16)).map(move |frequency| {
+                if frequency < format.side() {
+                    wave(pixel, frequency)
+                } else {
+                    0.0
+                }
+            })
+        })
         .collect()
 }
 
@@ -83,12 +90,16 @@ fn waves(format: Format, pixels: u16) -> Vec<f32> {
 #[derive(Clone, Debug)]
 pub struct Renderer {
     packing: Packing,
+    /// See [`Packing::places`].
+    places: OnceLock<Vec<u32>>,
     spreader: Spreader,
     /// Rows and columns of blocks, and of the result.
     grid: [usize; 2],
     size: [usize; 2],
     side: usize,
     channels: usize,
+    /// The value of a constant that adds 1 to every pixel.
+    unit: f32,
     waves: Vec<f32>,
     colours: Colours,
 }
@@ -98,11 +109,11 @@ pub struct Renderer {
 pub struct Canvas {
     across: Axis<COLUMNS>,
     down: Axis<ROWS>,
-    blocks: Blocks,
+    /// Those of the image, and padding.
+    planes: Vec<i16>,
+    band: Band,
     /// As many rows of blocks as a tile needs.
     cells: Vec<Cells>,
-    /// One row of tiles before their colours are converted: tiles × stored channels.
-    strip: Vec<[Row; ROWS]>,
 }
 
 impl Renderer {
@@ -118,11 +129,13 @@ impl Renderer {
         let (side, channels) = (usize::from(format.side()), usize::from(layout.channels()));
         Ok(Renderer {
             packing: Packing::new(layout, format.keep()),
-            spreader: Spreader::new(layout, format, size.width as usize),
+            places: OnceLock::new(),
+            spreader: Spreader::new(layout, format),
             grid: [layout.grid().height as usize, layout.grid().width as usize],
             size: [size.height as usize, size.width as usize],
             side,
             channels,
+            unit: format.block().into(),
             waves: waves(format, format.side()),
             colours: Colours::new(normalisation, channels),
         })
@@ -141,47 +154,49 @@ impl Renderer {
         self.channels * self.size[0] * self.size[1]
     }
 
-    /// Writes a picture, as channels × rows × columns.
+    /// Zeros for the planes of the next image.
+    pub fn planes<'c>(&self, canvas: &'c mut Canvas) -> &'c mut [i16] {
+        canvas.planes.clear();
+        canvas.planes.resize(self.spreader.values() + COLUMNS, 0);
+        &mut canvas.planes[..self.spreader.values()]
+    }
+
+    /// Adds entries to the planes of their image.
     ///
     /// # Panics
-    /// If `out` does not have [`Renderer::values`] values, or if the entries are not those of such an image.
-    pub fn render(&self, entries: &[u32], view: &View, canvas: &mut Canvas, out: &mut [f32]) {
-        self.unpack(entries, self.zeros(canvas));
+    /// If they are not those of such an image.
+    pub fn unpack(&self, entries: &[u32], planes: &mut [i16]) {
+        let shift = self.packing.position_bits();
+        let places = self.places.get_or_init(|| self.packing.places());
+        let load = |entry: u32, _| {
+            (
+                places[(entry & ((1 << shift) - 1)) as usize] as usize,
+                (entry.cast_signed() >> shift) as i16,
+            )
+        };
+        staged(entries, entries, load, |(place, value)| {
+            planes[place] = planes[place].wrapping_add(value)
+        });
+    }
+
+    /// Writes the picture of the [planes](Renderer::planes), as channels × rows × columns.
+    ///
+    /// # Panics
+    /// If `out` does not have [`Renderer::values`] values.
+    pub fn render(&self, view: &View, canvas: &mut Canvas, out: &mut [f32]) {
         self.finish(self.colours, view, canvas, out);
     }
 
     /// Like [`Renderer::render`], but writes 8-bit pixels, which are rounded and clamped instead of normalised.
-    pub fn render_bytes(&self, entries: &[u32], view: &View, canvas: &mut Canvas, out: &mut [u8]) {
-        self.unpack(entries, self.zeros(canvas));
-        self.finish_bytes(view, canvas, out);
-    }
-
-    /// Where the values of the next image go, in storage order.
-    pub(crate) fn zeros<'c>(&self, canvas: &'c mut Canvas) -> &'c mut [i16] {
-        canvas.blocks.values.resize(self.packing.values() + COLUMNS, 0);
-        &mut canvas.blocks.values[..self.packing.values()]
-    }
-
-    /// Writes the picture of the values that have replaced the [zeros](Renderer::zeros).
-    pub(crate) fn finish_bytes(&self, view: &View, canvas: &mut Canvas, out: &mut [u8]) {
+    pub fn render_bytes(&self, view: &View, canvas: &mut Canvas, out: &mut [u8]) {
         self.finish(Colours::new(LEVELS, self.channels), view, canvas, out);
-    }
-
-    fn unpack(&self, entries: &[u32], values: &mut [i16]) {
-        let shift = self.packing.position_bits();
-        let load = |entry: u32, _| {
-            (
-                (entry & ((1 << shift) - 1)) as usize,
-                (entry.cast_signed() >> shift) as i16,
-            )
-        };
-        staged(entries, entries, load, |(position, value)| {
-            values[position] = values[position].wrapping_add(value)
-        });
     }
 
     fn finish<T: Sample>(&self, colours: Colours, view: &View, canvas: &mut Canvas, out: &mut [T]) {
         assert_eq!(out.len(), self.values());
+        if view.is_transposed {
+            self.spreader.transpose(&mut canvas.planes);
+        }
         render(self, colours, view, canvas, out);
         let [rows, columns] = view
             .cutout
@@ -195,132 +210,207 @@ impl Renderer {
                 .for_each(|row| plane[row * self.size[1]..][columns.clone()].fill(grey));
         }
     }
-
-    /// Sums the cells for each tile, converts its colours and writes it.
-    #[inline(always)]
-    fn gather<T: Sample, const CHANNELS: usize, const FUSED: bool>(
-        &self,
-        Colours { weights, offsets }: Colours,
-        view: &View,
-        canvas: &mut Canvas,
-        out: &mut [T],
-    ) {
-        let [height, width] = self.size;
-        let gains = [
-            view.contrast,
-            view.contrast * view.chroma,
-            view.contrast * view.chroma,
-        ];
-        let colours = weights.map(|row| [row[0] * gains[0], row[1] * gains[1], row[2] * gains[2]]);
-        let tiles = width.div_ceil(COLUMNS);
-        canvas.strip.resize(tiles * CHANNELS, Default::default());
-        for top in (0..height).step_by(ROWS) {
-            sum_tiles(&self.spreader, top / ROWS, canvas);
-            // The result is too large for the cache, and consecutive stores reach memory fastest.
-            let tiles = canvas.strip.as_chunks::<CHANNELS>().0;
-            for made in 0..CHANNELS {
-                let (offset, colours) = (offsets[made], colours[made]);
-                let out = &mut out[(made * height + top) * width..][..ROWS.min(height - top) * width];
-                for (row, out) in (0..ROWS).zip(out.chunks_exact_mut(width)) {
-                    let (whole, rest) = out.as_chunks_mut::<COLUMNS>();
-                    for (out, tile) in whole.iter_mut().zip(tiles) {
-                        *out = mixed::<T, CHANNELS, FUSED>(tile, row, offset, colours);
-                    }
-                    if let Some(tile) = tiles.get(whole.len()) {
-                        rest.copy_from_slice(
-                            &mixed::<T, CHANNELS, FUSED>(tile, row, offset, colours)[..rest.len()],
-                        );
-                    }
-                }
-            }
-        }
-    }
 }
 
-/// One row of a tile in one channel of the result.
+/// What turns the sums of Y, Cb and Cr into the channels of the result.
+#[derive(Clone, Copy)]
+struct Mixture {
+    /// Of Cr in red, of Cb and Cr in green, and of Cb in blue.
+    chroma: [f32; 4],
+    colours: Colours,
+}
+
+/// The rows of blocks that one row of tiles sums.
+#[derive(Clone, Copy)]
+struct Summed<'a> {
+    cells: &'a [Cells],
+    /// The place of each among those, and the weights of its bands.
+    parts: &'a [(usize, &'a [[[f32; ROWS]; ROWS]])],
+}
+
 #[inline(always)]
-fn mixed<T: Sample, const CHANNELS: usize, const FUSED: bool>(
-    tile: &[[Row; ROWS]; CHANNELS],
-    row: usize,
-    offset: f32,
-    weights: [f32; 3],
-) -> [T; COLUMNS] {
-    let mut pixels = [offset; COLUMNS];
-    for (stored, weight) in tile.iter().zip(weights) {
-        pixels = plus::<FUSED>(pixels, weight, &stored[row].0);
+fn sum_cell<const FUSED: bool>(summed: Summed, cell: usize) -> [Row; ROWS] {
+    let mut sums = [Row::default(); ROWS];
+    for (place, weights) in summed.parts {
+        let cells = &summed.cells[*place];
+        let bands = &cells.bands[cell.wrapping_mul(weights.len())..];
+        for (rows, weights) in bands.iter().zip(*weights).take(cells.heights[cell].into()) {
+            add::<FUSED>(&mut sums, weights[0], &rows[0].0);
+            add::<FUSED>(&mut sums, weights[1], &rows[1].0);
+            add::<FUSED>(&mut sums, weights[2], &rows[2].0);
+            add::<FUSED>(&mut sums, weights[3], &rows[3].0);
+        }
     }
+    sums
+}
+
+#[inline(always)]
+fn put<T: Sample, const FUSED: bool>(
+    strip: &mut [T],
+    at: usize,
+    levels: &[f32; COLUMNS],
+    colours: &Colours,
+    channel: usize,
+) {
+    let pixels = plus::<FUSED, _>(
+        [colours.offsets[channel]; COLUMNS],
+        colours.scales[channel],
+        levels,
+    );
     let mut samples = [T::of(0.0); COLUMNS];
     for (sample, pixel) in samples.iter_mut().zip(pixels) {
         *sample = T::of(pixel);
     }
-    samples
+    strip[at..at.wrapping_add(COLUMNS)].copy_from_slice(&samples);
 }
 
-/// Fills the strip with this row of tiles.
-#[multiversion(targets("x86_64+avx512f+avx512vl+avx512bw+avx2+bmi2+fma", "x86_64+avx2+bmi2+fma"))]
-fn sum_tiles(spreader: &Spreader, row: usize, canvas: &mut Canvas) {
+/// Writes one row of tiles. Each channel has [`ROWS`] rows; those that a grey picture lacks are empty.
+#[multiversion(targets(
+    "x86_64+avx512f+avx512vl+avx512bw+avx2+bmi1+bmi2+fma",
+    "x86_64+avx2+bmi1+bmi2+fma"
+))]
+fn sum_tiles<T: Sample>(summed: Summed, mixture: &Mixture, tiles: &[Tile], strips: [&mut [T]; 3]) {
     const FUSED: bool =
         multiversion::target::target_cfg_f!(any(target_feature = "fma", target_arch = "aarch64"));
+    let Mixture { chroma, colours } = mixture;
+    let [red, green, blue] = strips;
+    let width = red.len() / ROWS;
+    if green.is_empty() {
+        for (nth, tile) in tiles.iter().enumerate() {
+            for (row, Row(luma)) in sum_cell::<FUSED>(summed, nth).iter().enumerate() {
+                put::<T, FUSED>(red, row * width + tile.start, luma, colours, 0);
+            }
+        }
+        return;
+    }
+    let green = &mut green[..red.len()];
+    let blue = &mut blue[..red.len()];
+    for (nth, tile) in tiles.iter().enumerate() {
+        let luma = sum_cell::<FUSED>(summed, 3 * nth);
+        let cb = sum_cell::<FUSED>(summed, 3 * nth + 1);
+        let cr = sum_cell::<FUSED>(summed, 3 * nth + 2);
+        // In a loop, the sums would not stay in registers.
+        macro_rules! mix {
+            ($($row:literal)*) => {$(
+                let at = $row * width + tile.start;
+                let with_cb = plus::<FUSED, _>(luma[$row].0, chroma[1], &cb[$row].0);
+                put::<T, FUSED>(red, at, &plus::<FUSED, _>(luma[$row].0, chroma[0], &cr[$row].0), colours, 0);
+                put::<T, FUSED>(green, at, &plus::<FUSED, _>(with_cb, chroma[2], &cr[$row].0), colours, 1);
+                put::<T, FUSED>(blue, at, &plus::<FUSED, _>(luma[$row].0, chroma[3], &cb[$row].0), colours, 2);
+            )*};
+        }
+        mix!(0 1 2 3);
+    }
+}
+
+#[multiversion(targets(
+    "x86_64+avx512f+avx512vl+avx512bw+avx2+bmi1+bmi2+fma",
+    "x86_64+avx2+bmi1+bmi2+fma"
+))]
+fn make_axes(renderer: &Renderer, view: &View, down: &mut Axis<ROWS>, across: &mut Axis<COLUMNS>) {
+    const FUSED: bool =
+        multiversion::target::target_cfg_f!(any(target_feature = "fma", target_arch = "aarch64"));
+    let Renderer { grid, size, side, .. } = *renderer;
+    let shape = |axis: usize, stride: usize| Shape {
+        blocks: grid[axis],
+        pixels: size[axis],
+        side,
+        stride,
+    };
+    down.make::<FUSED>(
+        view.spans[0],
+        shape(0, side.next_multiple_of(ROWS)),
+        &renderer.waves,
+    );
+    across.make::<FUSED>(view.spans[1], shape(1, side), &renderer.waves);
+}
+
+fn render<T: Sample>(
+    renderer: &Renderer,
+    mut colours: Colours,
+    view: &View,
+    canvas: &mut Canvas,
+    out: &mut [T],
+) {
     let Canvas {
         across,
         down,
-        blocks,
+        planes,
+        band,
         cells,
-        strip,
     } = canvas;
-    let pieces = down.pieces(row);
-    if pieces.is_empty() {
-        strip.fill(Default::default());
-    }
-    let held = cells.len();
-    for (nth, piece) in pieces.iter().enumerate() {
-        let cells = &mut cells[piece.block % held];
-        if cells.of != Some(piece.block) {
-            spreader.spread::<FUSED>(piece.block, across, blocks, cells);
-        }
-        let weights = &down.weights[piece.weights..];
-        for ((out, bands), &height) in strip
-            .iter_mut()
-            .zip(cells.bands.chunks_exact(spreader.bands))
-            .zip(&cells.heights)
-        {
-            let mut sums = if nth > 0 { *out } else { Default::default() };
-            for (Row(row), &weights) in bands.as_flattened()[..height].iter().zip(weights) {
-                add::<FUSED>(&mut sums, weights, row);
-            }
-            *out = sums;
-        }
-    }
-}
-
-#[multiversion(targets("x86_64+avx512f+avx512vl+avx512bw+avx2+bmi2+fma", "x86_64+avx2+bmi2+fma"))]
-fn render<T: Sample>(renderer: &Renderer, colours: Colours, view: &View, canvas: &mut Canvas, out: &mut [T]) {
-    const FUSED: bool =
-        multiversion::target::target_cfg_f!(any(target_feature = "fma", target_arch = "aarch64"));
-    let Renderer {
-        grid,
-        size,
-        side,
-        channels,
-        ref waves,
-        ..
-    } = *renderer;
-    canvas
-        .down
-        .make(view.spans[0], grid[0], size[0], waves, side, false);
-    canvas
-        .across
-        .make(view.spans[1], grid[1], size[1], waves, side, true);
-    let held = (0..size[0].div_ceil(ROWS))
-        .map(|row| canvas.down.pieces(row).len())
+    let spreader = &renderer.spreader;
+    let [height, width] = renderer.size;
+    make_axes(renderer, view, down, across);
+    let held = down
+        .tiles
+        .iter()
+        .map(|tile| tile.blocks.len())
         .fold(1, usize::max);
-    canvas.cells.resize_with(held, Cells::default);
-    canvas.cells.iter_mut().for_each(|cells| cells.of = None);
-    renderer.spreader.begin(view, &mut canvas.blocks);
-    if channels == 3 {
-        renderer.gather::<T, 3, FUSED>(colours, view, canvas, out);
+    cells.resize_with(held, Cells::default);
+    cells.iter_mut().for_each(|cells| cells.of = None);
+    // The contrast multiplies everything later. A constant in every block gives back the mean, and adds the brightness.
+    let lost = if view.contrast == 1.0 {
+        0.0
     } else {
-        renderer.gather::<T, 1, FUSED>(colours, view, canvas, out);
+        (1.0 - view.contrast) * spreader.mean(planes)
+    };
+    let source = Source {
+        planes,
+        is_transposed: view.is_transposed,
+        constant: (lost + view.brightness * renderer.unit) / view.contrast,
+    };
+    colours.scales = colours.scales.map(|scale| scale * view.contrast);
+    let [of_cb, of_cr] = [[0.0, 1.0, 0.0], [0.0, 0.0, 1.0]].map(levels_of);
+    let mixture = Mixture {
+        chroma: [of_cr[0], of_cb[1], of_cr[1], of_cb[2]].map(|share| share as f32 * view.chroma),
+        colours,
+    };
+    let mut summed = Vec::new();
+    for tile in &down.tiles {
+        for block in tile.blocks.clone() {
+            if cells[block % held].of != Some(block) {
+                spread(spreader, source, block, across, band, &mut cells[block % held]);
+            }
+        }
+        let weights = down.weights[tile.weights..]
+            .as_chunks::<ROWS>()
+            .0
+            .chunks(spreader.bands);
+        summed.clear();
+        summed.extend(tile.blocks.clone().map(|block| block % held).zip(weights));
+        let summed = Summed {
+            cells,
+            parts: &summed,
+        };
+        let planes = out.chunks_exact_mut(height * width);
+        if height >= ROWS && width >= COLUMNS {
+            let mut strips = planes.map(|plane| &mut plane[tile.start * width..][..ROWS * width]);
+            sum_tiles(
+                summed,
+                &mixture,
+                &across.tiles,
+                [(); 3].map(|()| strips.next().unwrap_or_default()),
+            );
+            continue;
+        }
+        // The picture is smaller than a tile.
+        let room = width.max(COLUMNS);
+        let mut made = vec![T::of(0.0); renderer.channels * ROWS * room];
+        let mut strips = made.chunks_exact_mut(ROWS * room);
+        sum_tiles(
+            summed,
+            &mixture,
+            &across.tiles,
+            [(); 3].map(|()| strips.next().unwrap_or_default()),
+        );
+        for (plane, strip) in planes.zip(made.chunks_exact(ROWS * room)) {
+            for (out, row) in plane[tile.start * width..]
+                .chunks_exact_mut(width)
+                .zip(strip.chunks_exact(room))
+            {
+                out.copy_from_slice(&row[..width]);
+            }
+        }
     }
-    renderer.spreader.end(&mut canvas.blocks);
 }

@@ -89,7 +89,13 @@ fn every_keep_and_factor_is_served_by_a_prefix_of_one_object() {
 
                 let some: Vec<_> = values.chunks(layout.values(keep)).step_by(2).collect();
                 let places = Vec::from_iter((0..header.images + 2).step_by(2));
-                assert_eq!(footer.decode_some(bytes, keep, quant, &places).unwrap(), some);
+                let found = footer
+                    .images(bytes.to_vec(), keep, quant.into(), &places)
+                    .unwrap();
+                assert_eq!(
+                    Vec::from_iter(found.iter().map(|image| image.values().unwrap())),
+                    some
+                );
 
                 let planes = footer.planes(bytes, keep, quant).unwrap();
                 for (image, planes) in values

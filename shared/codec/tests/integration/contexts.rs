@@ -4,23 +4,23 @@ use crate::common::{Numbers, picture};
 use crate::reader::{compare, theirs};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::coding::Coding;
-use imgcalc_codec::column::{self, ColumnError, Footer, Header};
+use imgcalc_codec::column::{self, Coder, ColumnError, Footer, Header};
 use imgcalc_codec::sparse::{Entries, Packing};
 use imgcalc_codec::{CodecError, Layout, PixelDecoder, Transform, batch};
 use imgcalc_shared::format::{Format, Quantisation, Size};
 use std::path::Path;
 
-const PLACED: &str = "1x1-b8-square-k6-q3-z20-tkiihhfgj-pc8o88.84448.94048.8474a.08888";
+pub const PLACED: &str = "1x1-b8-square-k6-q3-z20-tkiihhfgj-pc8o88.84448.94048.8474a.08888";
 
-struct Sample {
-    format: Format,
-    layout: Layout,
-    header: Header,
-    images: Vec<Vec<i16>>,
+pub struct Sample {
+    pub format: Format,
+    pub layout: Layout,
+    pub header: Header,
+    pub images: Vec<Vec<i16>>,
 }
 
 /// Just enough images for a model. Their blocks are calm or busy, and a few values are as large as can be.
-fn sample(name: &str, [rows, columns]: [u32; 2], channels: u16) -> Sample {
+pub fn sample(name: &str, [rows, columns]: [u32; 2], channels: u16) -> Sample {
     let format: Format = name.parse().unwrap();
     let size = Size {
         height: rows * u32::from(format.block()),
@@ -101,19 +101,27 @@ fn every_shape_matches_the_format_description() {
         }
     }
     let Sample { header, images, .. } = sample(&PLACED.replace("k6", "k3"), [20, 24], 3);
-    assert_eq!(compare(&header, &images), [(Coding::Contexts, false)].into());
+    assert_eq!(
+        compare(Coder::Contexts, &header, &images),
+        [(Coding::Contexts, false)].into()
+    );
 }
 
 #[test]
-fn a_prefix_serves_smaller_keeps_with_either_coder() {
+fn a_prefix_serves_smaller_keeps_with_every_coder() {
     let Sample {
         format,
         layout,
         header,
         images,
     } = sample(PLACED, [10, 12], 3);
-    for (count, has_contexts) in [(images.len(), true), (3, false)] {
-        let object = column::write(
+    for (count, coder) in [
+        (images.len(), Coder::Contexts),
+        (images.len(), Coder::Huffman),
+        (3, Coder::Runs),
+    ] {
+        let object = column::write_with(
+            coder,
             &Header {
                 images: count as u32,
                 ..header
@@ -133,7 +141,7 @@ fn a_prefix_serves_smaller_keeps_with_either_coder() {
             let prefix = &object[..footer.prefix(keep).unwrap().end as usize];
             assert_eq!(
                 footer.coded_images(prefix, keep, quant).unwrap().is_some(),
-                has_contexts
+                coder != Coder::Runs
             );
             let mut entries = Entries::default();
             footer
@@ -169,22 +177,16 @@ fn a_prefix_serves_smaller_keeps_with_either_coder() {
 #[test]
 fn repeated_and_undivided_images_stay_runs() {
     let Sample { header, images, .. } = sample("1x1-b8-k3-q2", [10, 12], 3);
-    assert_eq!(column::write(&header, &images).unwrap()[14], 3);
-    assert_eq!(
-        column::write(&header, &vec![images[0].clone(); images.len()]).unwrap()[14],
-        1
-    );
-    assert_eq!(
-        column::write(
-            &Header {
-                quant: Quantisation::NONE,
-                ..header
-            },
-            &images
-        )
-        .unwrap()[14],
-        1
-    );
+    let undivided = Header {
+        quant: Quantisation::NONE,
+        ..header
+    };
+    for (coder, own_version) in [(Coder::Contexts, 3), (Coder::Huffman, 4)] {
+        let version = |header, images: &[Vec<i16>]| column::write_with(coder, header, images).unwrap()[14];
+        assert_eq!(version(&header, &images), own_version);
+        assert_eq!(version(&header, &vec![images[0].clone(); images.len()]), 1);
+        assert_eq!(version(&undivided, &images), 1);
+    }
 }
 
 #[test]

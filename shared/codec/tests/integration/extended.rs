@@ -6,9 +6,11 @@ use std::path::Path;
 use std::process::Command;
 
 /// Between them, these reach every function that has variants.
-const TESTS: [&str; 8] = [
+const TESTS: [&str; 10] = [
     "contexts::stored",
     "golden::",
+    "huffman::a_stored",
+    "huffman::single_images",
     "sparse::",
     "place::",
     "column::any_values_survive_a_round_trip",

@@ -11,6 +11,7 @@ mod encoded;
 mod examples;
 mod extended;
 mod golden;
+mod huffman;
 mod oracle;
 mod place;
 mod reader;

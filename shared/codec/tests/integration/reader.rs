@@ -2,7 +2,7 @@
 
 use crate::common::{Numbers, oracle, picture};
 use imgcalc_codec::coding::Coding;
-use imgcalc_codec::column::{self, Decoding, Footer, Header};
+use imgcalc_codec::column::{self, Coder, Decoding, Footer, Header};
 use imgcalc_codec::{Picture, Transform, encoded};
 use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 use std::collections::BTreeSet;
@@ -18,8 +18,8 @@ pub fn theirs(bytes: &[u8]) -> Vec<i16> {
 }
 
 /// Writes these values to an object, checks that both readers decode it correctly, and returns how its chunks are coded.
-pub fn compare(header: &Header, images: &[Vec<i16>]) -> BTreeSet<(Coding, bool)> {
-    let object = column::write(header, images).unwrap();
+pub fn compare(coder: Coder, header: &Header, images: &[Vec<i16>]) -> BTreeSet<(Coding, bool)> {
+    let object = column::write_with(coder, header, images).unwrap();
     let footer = Footer::read(object.len() as u64, &object).unwrap();
     let mut ours = vec![0; images.concat().len()];
     footer
@@ -107,6 +107,7 @@ fn columns_of_every_family_match_the_format_description() {
             .map(|picture| transform.values(picture, format).unwrap())
             .collect();
         seen.extend(compare(
+            Coder::Runs,
             &header(family, size, channels, keep, quant, values.len()),
             &values,
         ));
@@ -139,7 +140,11 @@ fn every_coding_matches_the_format_description() {
     let mut seen = BTreeSet::new();
     for values in [noise, zeros, repeats, rare] {
         let images: Vec<Vec<i16>> = values.chunks(64).map(<[i16]>::to_vec).collect();
-        seen.extend(compare(&header(family, size, 1, 1, 1, images.len()), &images));
+        seen.extend(compare(
+            Coder::Runs,
+            &header(family, size, 1, 1, 1, images.len()),
+            &images,
+        ));
     }
     let codings: BTreeSet<Coding> = seen.into_iter().map(|(coding, _)| coding).collect();
     for coding in [Coding::Zeros, Coding::Packed, Coding::Frame] {

@@ -83,7 +83,7 @@ fn the_entries_of_words_and_classes_add_up_to_the_planes() {
             first_image: 0,
             images,
         };
-        let object = column::write(&header, &values).unwrap();
+        let object = column::write_with(column::Coder::Runs, &header, &values).unwrap();
         let footer = Footer::read(object.len() as u64, &object).unwrap();
         codings.extend(
             footer

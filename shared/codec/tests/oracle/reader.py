@@ -13,6 +13,7 @@ import zstandard
 
 sys.dont_write_bytecode = True
 import contexts  # noqa: E402
+import huffman  # noqa: E402
 from positions import multipliers  # noqa: E402
 
 
@@ -204,21 +205,24 @@ def field(bytes_, count):
     return run(bytes_.take(bytes_.number()), count, 1, 1)
 
 
-def model(bytes_, family, keep, *grid):
+def model(bytes_, family, keep, *grid, coder=1):
     block, shape = family
     rings = [[(i, j) for i in range(block) for j in range(block) if ring_of(shape, i, j) == ring] for ring in range(keep)]
+    if coder == 2:
+        return huffman.Model(bytes_.take(1)[0], lambda count: field(bytes_, count), rings, *grid)
     return contexts.Model(lambda count: field(bytes_, count), rings, shape not in (1, 2, 3), *grid)
 
 
-def with_contexts(chunks, images, family, keep, channels, *grid):
+def one_by_one(coder, chunks, images, family, keep, channels, *grid):
     rings = [Bytes(b"".join(chunks[at : at + channels])) for at in range(0, len(chunks), channels)]
-    shared = model(rings[0], family, keep, channels, *grid)
-    bits = [""] * images
+    shared = model(rings[0], family, keep, channels, *grid, coder=coder)
+    parts = []
     for ring in rings:
         lengths = [low % 65536 + 65536 * high for low, high in zip(field(ring, images), field(ring, images))]
-        own = Bytes(contexts.bits_of(ring.data[ring.at :]))
-        bits = [before + own.take(length) for before, length in zip(bits, lengths)]
-    return [value for chunk in zip(*map(shared.image, bits)) for image in chunk for value in image]
+        own = Bytes(ring.data[ring.at :] if coder == 2 else contexts.bits_of(ring.data[ring.at :]))
+        parts.append([own.take(length) for length in lengths])
+    coded = zip(*parts) if coder == 2 else map("".join, zip(*parts))
+    return [value for chunk in zip(*map(shared.image, coded)) for image in chunk for value in image]
 
 
 def ring_of(shape, i, j):
@@ -239,7 +243,7 @@ def column(data):
     family, channels, rows, columns = layout(footer)
     version, digits = quantisation(footer)
     keep, _, images, chunks, coder = footer.fields("H2I2H")
-    magic = b"imgcalc-column" + struct.pack("<H", 3 if coder else version)
+    magic = b"imgcalc-column" + struct.pack("<H", 2 + coder if coder else version)
     assert data[:16] == magic and data[-16:] == magic
     assert chunks == keep * channels
     body, values = Bytes(data[16 : -28 - length]), []
@@ -250,7 +254,7 @@ def column(data):
         values += [own] if coder else run(own, count, columns, rows * columns)
     assert footer.is_empty() and body.is_empty()
     if coder:
-        values = with_contexts(values, images, family, keep, channels, rows, columns)
+        values = one_by_one(coder, values, images, family, keep, channels, rows, columns)
     return restored(values, images * channels * rows * columns, digits, rows, columns)
 
 

@@ -176,7 +176,7 @@ impl<'a, C: Caller> Job<'a, C> {
         }
         self.enter(Pending {
             place,
-            needs_original: matches!(input, Input::Values(_))
+            needs_original: matches!(input, Input::Values(_) | Input::Column(_))
                 && (pictures.students.is_some() || pictures.reads_pixels()),
             image: Image::new(input, pictures).with_white(self.white),
             route,

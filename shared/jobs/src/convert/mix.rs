@@ -5,7 +5,7 @@ use super::pieces::{RANGES, Sample};
 use super::state::{Piece, Round, Tally};
 use anyhow::{Context, bail, ensure};
 use imgcalc_codec::codebook::Codebook;
-use imgcalc_codec::column::{self, Header};
+use imgcalc_codec::column::{self, Coder, Header};
 use imgcalc_codec::sealed::Fields;
 use imgcalc_data::dataset::commit::{Change, Wrote, until_committed};
 use imgcalc_data::dataset::objects::store_instances;
@@ -81,13 +81,17 @@ pub(super) fn write_group(
     let range = manifest.row_group_images(group);
     let values = |image: &Image| Ok(codebook.read(&image.file.part(0..image.file.bytes)?)?);
     let values: anyhow::Result<Vec<_>> = images.iter().map(values).collect();
-    // Decoding contexts would take half as long as a student itself.
-    let write = if conversion.request.recipe.is_for_students {
-        column::write_runs
-    } else {
-        column::write
-    };
-    let object = write(&Header::of(manifest, format, &range), &values?)?;
+    let values = values?;
+    let header = Header::of(manifest, format, &range);
+    let mut object = column::write(&header, &values)?;
+    if conversion.request.recipe.is_smallest {
+        // Contexts do not suit images with few blocks.
+        object = std::cmp::min_by_key(
+            object,
+            column::write_with(Coder::Contexts, &header, &values)?,
+            Vec::len,
+        );
+    }
     Ok(conversion
         .state
         .out

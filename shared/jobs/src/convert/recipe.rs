@@ -32,9 +32,9 @@ pub struct Recipe {
     /// Whether a format gets its values straight from a JPEG file's lowest frequencies, as students do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_scaled: bool,
-    /// Whether columns are coded to be read fast, and not to be small. Their values are the same.
+    /// Whether columns are coded to be small, and not to be read fast. Their values are the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_for_students: bool,
+    pub is_smallest: bool,
 }
 
 pub(super) struct Converter {
@@ -97,7 +97,7 @@ impl Recipe {
             model: model.cloned(),
             codebook: codebook.map_or(Vec::new(), |codebook| codebook.to_bytes()),
             is_scaled: false,
-            is_for_students: false,
+            is_smallest: false,
         })
     }
 

@@ -24,6 +24,7 @@ use crate::pass::listing::Item;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use crashes::Caution;
+use imgcalc_codec::column::ColumnImage;
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::predict::{Course, Findings, Stage, Usage};
 use imgcalc_shared::task::{Failure, FailureClass, Portion, PredictionOutcome};
@@ -95,7 +96,7 @@ pub trait Lane: Send {
 pub struct Loaded {
     item: Item,
     offset: Option<u64>,
-    pub values: Option<Vec<i16>>,
+    pub values: Option<ColumnImage>,
     /// Or why it cannot be read.
     pub file: Option<Result<Bytes, String>>,
 }

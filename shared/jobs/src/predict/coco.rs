@@ -90,12 +90,12 @@ impl CocoLabels {
         })
     }
 
-    fn ids(&self, base: &Base, root: &str, rows: RowSource<'_>) -> anyhow::Result<CocoIds> {
+    fn ids(&self, base: &Base, root: &str, rows: RowSource<'_, '_>) -> anyhow::Result<CocoIds> {
         let (images, classes) = pass::open(base, &self.ids.key, &base.get_verified(&self.ids)?)?;
         let annotations = Annotations::without_classes(images);
         let mut files = RelevantFiles::new(&annotations);
         for cells in rows() {
-            if let Some(name) = image_name(&cells?) {
+            if let Some(name) = image_name(&cells?.into_cells()) {
                 files.offer(name);
             }
         }
@@ -155,7 +155,7 @@ impl TableWriter<'_> {
     pub(super) fn write_coco(
         &self,
         out: &mut impl Write,
-        rows: RowSource<'_>,
+        rows: RowSource<'_, '_>,
     ) -> anyhow::Result<Vec<String>> {
         let ids = self
             .labels
@@ -176,7 +176,7 @@ impl TableWriter<'_> {
         let mut separator = "";
         write!(out, "[")?;
         for cells in rows() {
-            let cells = Value::Object(cells?);
+            let cells = Value::Object(cells?.into_cells());
             let name = cells["file"].as_str().unwrap_or_default();
             let Some(objects) = cells["objects"].as_array() else {
                 continue;
@@ -240,7 +240,7 @@ fn image_name(cells: &Cells) -> Option<&str> {
 }
 
 /// The first image that is not named with a number of its own.
-fn first_without_number(rows: RowSource<'_>) -> anyhow::Result<Option<String>> {
+fn first_without_number(rows: RowSource<'_, '_>) -> anyhow::Result<Option<String>> {
     // One bit for each number, in words of 64.
     let mut seen: HashMap<u64, u64> = HashMap::new();
     let mut is_new = |id: u64| {
@@ -251,7 +251,7 @@ fn first_without_number(rows: RowSource<'_>) -> anyhow::Result<Option<String>> {
     };
     let mut previous = String::new();
     for cells in rows() {
-        if let Some(name) = image_name(&cells?).filter(|name| *name != previous) {
+        if let Some(name) = image_name(&cells?.into_cells()).filter(|name| *name != previous) {
             if !number(name).is_some_and(&mut is_new) {
                 return Ok(Some(name.into()));
             }

@@ -4,6 +4,8 @@ use super::source::container_of;
 use crate::convert::Converted;
 use crate::pass::listing::Item;
 use anyhow::{Context, ensure};
+use imgcalc_codec::column::ColumnImage;
+use imgcalc_codec::sealed::checksum;
 use imgcalc_data::Base;
 use imgcalc_data::columns::{self, Gates};
 use imgcalc_data::dataset::{load_image_names, load_manifest};
@@ -17,7 +19,7 @@ use std::thread::{Builder, Scope, ScopedJoinHandle};
 
 /// A row group is read only for at least one in so many of its images. For fewer, their files take less time.
 const WANTED_MIN: usize = 16;
-/// Row groups are decoded ahead as long as their values would take at most so much memory, going by the latest.
+/// Row groups are read ahead as long as they would take at most so much memory, going by the latest.
 const AHEAD_BYTES: usize = 512 << 20;
 
 /// The row group that holds the images of a unit.
@@ -33,16 +35,48 @@ pub(super) struct Group {
     places: Vec<u32>,
 }
 
-/// Moves the files that have not changed since their conversion out of `open`, into a unit for each row group.
+/// Hands over the images of a conversion until `each` returns false. In place of a time, each has a hash of the part that holds it.
+pub(super) fn each_item(
+    url: &str,
+    name: Option<&str>,
+    mut each: impl FnMut(Item) -> anyhow::Result<bool>,
+) -> anyhow::Result<()> {
+    let columns = Converted::open(&Base::open_existing(url)?, name)?;
+    for part in &columns.parts {
+        let changed = checksum(part.digest.to_string().as_bytes()).cast_signed();
+        let names =
+            load_image_names(&columns.base, part)?.context("the columns lack the names of their images")?;
+        for name in names {
+            if !each(Item {
+                name,
+                bytes: 0,
+                changed,
+                inode: None,
+                origin: None,
+            })? {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Moves the files that have not changed since their conversion out of `open`, into a unit for each row group. Without a listing of
+/// the source, that is all of them.
 pub(super) fn groups<'a>(
     columns: &Converted,
     wanted: Format,
+    is_unlisted: bool,
     open: &mut Vec<&'a Item>,
 ) -> anyhow::Result<Vec<(Vec<&'a Item>, Group)>> {
-    let stamps = columns.stamps()?;
+    let stamps = if is_unlisted {
+        HashMap::new()
+    } else {
+        columns.stamps()?
+    };
     let is_unchanged = |item: &Item| {
         let file = container_of(item).unwrap_or(item);
-        stamps.get(&file.name) == Some(&(file.bytes, file.changed))
+        is_unlisted || stamps.get(&file.name) == Some(&(file.bytes, file.changed))
     };
     let mut candidates: HashMap<&str, usize> = open
         .iter()
@@ -62,7 +96,7 @@ pub(super) fn groups<'a>(
                 .zip(own)
                 .filter_map(|(place, name)| Some((place, candidates.remove(&**name)?)))
                 .unzip();
-            if WANTED_MIN * found.len() < images.len() {
+            if found.is_empty() || !is_unlisted && WANTED_MIN * found.len() < images.len() {
                 continue;
             }
             found.iter().for_each(|&at| is_taken[at] = true);
@@ -82,10 +116,10 @@ pub(super) fn groups<'a>(
     Ok(units)
 }
 
-/// The values of each image in storage order, and the bytes that were read.
-type Values = (Vec<Vec<i16>>, u64);
+/// The images of a unit, and the bytes that were read.
+type Values = (Vec<ColumnImage>, u64);
 
-/// Decodes the coming row groups, each on a thread of its own. One thread could not feed a large machine.
+/// Reads the coming row groups, each on a thread of its own. One thread could not feed a large machine.
 pub(super) struct Ahead<'scope, 'env> {
     scope: &'scope Scope<'scope, 'env>,
     threads: usize,
@@ -111,11 +145,7 @@ impl<'scope, 'env> Ahead<'scope, 'env> {
         let thread = self.started.pop_front().context("no row group is left")?;
         let (mut reader, values) = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
         let values = values?;
-        let bytes = values
-            .0
-            .iter()
-            .map(|image| size_of_val(&image[..]))
-            .sum::<usize>();
+        let bytes = values.0.first().map_or(0, ColumnImage::shared_bytes);
         let wanted = (AHEAD_BYTES / bytes.max(1)).min(self.threads);
         for _ in self.started.len()..wanted {
             self.start(std::mem::take(&mut reader))?;
@@ -165,7 +195,7 @@ impl Reader {
             keep,
             &Gates::new(1),
             |footer, prefix| {
-                images = footer.decode_some(prefix, keep, group.wanted.quant(), &group.places)?;
+                images = footer.images(prefix.clone(), keep, group.wanted.quant(), &group.places)?;
                 Ok(())
             },
         )?;

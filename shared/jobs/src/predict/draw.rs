@@ -272,7 +272,7 @@ impl Run {
         let offset_of = |item: &Item| offsets.get(&item.name).copied();
         let mut rest = Vec::from_iter(images.iter().map(|(item, _)| item));
         let mut units = Vec::new();
-        for (items, group) in columns::groups(converted, format, &mut rest)? {
+        for (items, group) in columns::groups(converted, format, self.request.is_unlisted, &mut rest)? {
             let wanted = items
                 .into_iter()
                 .map(|item| Wanted::Image(item.clone(), offset_of(item)));

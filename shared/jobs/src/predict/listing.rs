@@ -240,7 +240,9 @@ impl Run {
 
     /// `None` without entries.
     fn section(&self, mut entries: Vec<Listed>, source: &Source) -> anyhow::Result<Option<Section>> {
-        add_inodes(&mut entries, source);
+        if !self.request.is_unlisted {
+            add_inodes(&mut entries, source);
+        }
         // The images of a single archive are named without it.
         let start = |entry: &Listed| {
             if source.is_file {

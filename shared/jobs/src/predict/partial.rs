@@ -25,7 +25,10 @@ impl Run {
             return Ok(None);
         };
         let catalog = &snapshot.catalog;
-        let mut rows = self.rows_so_far(&snapshot).map(|row| self.cells(row?)).peekable();
+        let mut rows = self
+            .rows_so_far(&snapshot)
+            .map(|row| self.table_row(row?))
+            .peekable();
         if rows.peek().is_none() {
             return Ok(None);
         }

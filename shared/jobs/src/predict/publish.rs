@@ -7,6 +7,7 @@ use super::pool::POOLS;
 use super::row::{Row, RowKind};
 use super::run::RUNS;
 use super::stored::{self, StoredList};
+use super::view::TableRow;
 use super::write::TableWriter;
 use super::{Correction, Counts, Run, row_file};
 use crate::pass;
@@ -98,14 +99,14 @@ impl Run {
         })
     }
 
-    pub(super) fn cells(&self, row: Row) -> anyhow::Result<Cells> {
-        let mut cells = if row.kind == RowKind::Answer {
-            self.view.cells(&row.payload)?
-        } else {
-            Cells::from_iter([("error".into(), row.payload.json.into())])
-        };
-        cells.insert("file".into(), row.name.into());
-        Ok(cells)
+    pub(super) fn table_row(&self, row: Row) -> anyhow::Result<TableRow<'_>> {
+        if row.kind == RowKind::Answer {
+            return self.view.row(row.name, row.payload);
+        }
+        let cells = [("error", row.payload.json), ("file", row.name)];
+        Ok(TableRow::Cells(Cells::from_iter(
+            cells.map(|(name, text)| (name.into(), text.into())),
+        )))
     }
 
     pub(super) fn write(
@@ -139,7 +140,7 @@ impl Run {
                 shown
                     .skip(range.start)
                     .take(range.len())
-                    .map(|row| self.cells(row)),
+                    .map(|row| self.table_row(row)),
             )
         };
         let written = self.with_writer(|writer| {

@@ -42,6 +42,9 @@ pub struct Request {
     pub white: Option<NonZeroU16>,
     /// The URL of columns that students read, and the name of their dataset.
     pub columns: Option<(String, Option<String>)>,
+    /// Whether the images are those of the columns, and the source is not looked at.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unlisted: bool,
     pub labels: Option<CocoLabels>,
     pub earlier: Earlier,
     /// `None` for all files.

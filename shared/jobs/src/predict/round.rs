@@ -4,6 +4,7 @@
 //! interrupted unit goes on after its last file, and no finding counts twice.
 
 use super::columns::Group;
+use super::plain_items::Entry;
 use super::row_file::{ANSWERS, Header};
 use super::stored::StoredList;
 use crate::pass::listing::Item;
@@ -74,6 +75,20 @@ impl Wanted {
     }
 }
 
+impl Entry for Wanted {
+    fn image(&self) -> Option<&Item> {
+        if let Wanted::Image(item, None) = self {
+            Some(item)
+        } else {
+            None
+        }
+    }
+
+    fn of_image(item: Item) -> Wanted {
+        Wanted::Image(item, None)
+    }
+}
+
 impl Unit {
     /// For all of these images. Their list goes into this folder, which must be below `runs`.
     pub(super) fn of(
@@ -93,6 +108,9 @@ impl Unit {
 
     /// Its entries of its list, in order.
     pub(super) fn select(&self, list: &[Wanted]) -> Vec<Wanted> {
+        if self.sample.0 == self.population.len() {
+            return list[self.population.clone()][self.share.clone()].to_vec();
+        }
         let mut positions = Vec::from_iter(self.population.clone());
         let drawn = draw(&mut positions, self.sample.0, self.sample.1);
         drawn.sort_unstable();

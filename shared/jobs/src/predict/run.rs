@@ -161,11 +161,21 @@ impl Run {
     }
 
     pub(super) fn source(&self) -> anyhow::Result<Source> {
-        Source::open(&self.request.source, &self.place)
+        let Request {
+            source,
+            columns,
+            is_unlisted,
+            ..
+        } = &self.request;
+        match columns.as_ref().filter(|_| *is_unlisted) {
+            Some((url, name)) => Ok(Source::converted(source, url, name.as_deref(), &self.place)),
+            None => Source::open(source, &self.place),
+        }
     }
 
     pub(super) fn files(&self, witnesses: &[Item]) -> anyhow::Result<Files> {
         let source = self.source()?;
+        let witnesses = if self.request.is_unlisted { &[] } else { witnesses };
         Ok(Files::new(source.root.clone(), source.is_file, witnesses.into()))
     }
 

@@ -11,21 +11,22 @@ use super::{Correction, Run, row_file};
 use crate::pass::listing::{Item, Origin};
 use anyhow::Context;
 use imgcalc_shared::dataset::Skipped;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
 use std::io::{Read, Seek, SeekFrom, Write};
+use std::sync::Arc;
 use tempfile::SpooledTempFile;
 
 /// Answers beyond this many bytes wait in a temporary file, so that memory does not depend on their size.
 const MEMORY_BYTES: usize = 32 << 20;
+const SPOOL_BUFFER_BYTES: usize = 1 << 20;
 const SPOOL_FAILED: &str = "a temporary file for the rows cannot be written; TMPDIR chooses its folder";
 
 /// The best stored row of a file that has not changed.
 struct Slot {
-    /// Without its payload, if it is an answer.
     row: Row,
-    /// Where that payload starts in the spool, and the lengths of its two parts.
-    spooled: (u64, usize, usize),
+    /// If its payload is in the spool: where it starts there, and the lengths of its two parts.
+    spooled: Option<Box<(u64, usize, usize)>>,
     /// The position of its file or shard among the entries.
     entry: usize,
     counts: bool,
@@ -39,15 +40,29 @@ pub(super) struct SectionRows<'a> {
     snapshot: &'a Snapshot,
     section: usize,
     stamper: Stamper,
-    entries: Vec<Listed>,
-    /// The positions of the images and shards, by their keys.
-    positions: HashMap<String, usize>,
-    slots: BTreeMap<String, Slot>,
+    entries: Arc<Vec<Listed>>,
+    /// Once all are read, there is one for each name, in the order of the names.
+    slots: Vec<Slot>,
+    /// Of all answers so far.
+    payload_bytes: usize,
     spool: SpooledTempFile,
     /// The files that hold rows of files which have gone or changed.
     outdated_files: Vec<&'a row_file::RowFile>,
     pub(super) damaged_keys: Vec<&'a str>,
     changes: Changes,
+}
+
+/// The positions of the images and shards among a section's entries, by their keys.
+type Positions<'a> = HashMap<Cow<'a, str>, usize>;
+
+fn positions_of(entries: &[Listed]) -> Positions<'_> {
+    let mut positions = HashMap::with_capacity(entries.len());
+    let usable = entries
+        .iter()
+        .enumerate()
+        .filter(|(_, entry)| item_of(entry).is_some());
+    positions.extend(usable.map(|(position, entry)| (entry.key(), position)));
+    positions
 }
 
 impl<'a> SectionRows<'a> {
@@ -58,22 +73,18 @@ impl<'a> SectionRows<'a> {
         rules: &Rules,
     ) -> anyhow::Result<SectionRows<'a>> {
         let catalog = &snapshot.catalog;
-        let entries = catalog.sections[section].entries.read(&run.base)?;
-        let usable = entries
-            .iter()
-            .enumerate()
-            .filter(|(_, entry)| item_of(entry).is_some());
+        let entries = Arc::new(catalog.sections[section].entries.read(&run.base)?);
+        let has_rows = catalog.files_of(section).next().is_some();
+        let positions = positions_of(if has_rows { &entries } else { &[] });
         let mut rows = SectionRows {
             run,
             snapshot,
             section,
             stamper: Stamper::new(&run.request.source),
-            positions: usable
-                .map(|(position, entry)| (entry.key().into_owned(), position))
-                .collect(),
-            entries,
-            slots: BTreeMap::new(),
-            spool: SpooledTempFile::new(MEMORY_BYTES),
+            entries: entries.clone(),
+            slots: Vec::with_capacity(if has_rows { entries.len() } else { 0 }),
+            payload_bytes: 0,
+            spool: SpooledTempFile::new(SPOOL_BUFFER_BYTES),
             outdated_files: Vec::new(),
             damaged_keys: Vec::new(),
             changes: Changes::default(),
@@ -85,7 +96,7 @@ impl<'a> SectionRows<'a> {
             };
             let mut is_outdated = false;
             for row in stored.into_iter().filter(|row| row.kind != RowKind::Unusable) {
-                if let Some(entry) = rows.entry_of(&row) {
+                if let Some(entry) = rows.entry_of(&positions, &row) {
                     rows.add(row, entry, rules)?;
                 } else if rows.must_keep(&row) {
                     is_outdated = true;
@@ -94,15 +105,37 @@ impl<'a> SectionRows<'a> {
             }
             rows.outdated_files.extend(is_outdated.then_some(file));
         }
+        rows.keep_best();
         Ok(rows)
     }
 
+    /// Sorts the slots by name, and keeps the best for each.
+    fn keep_best(&mut self) {
+        // The entries are in the order of their names, which leaves little for the second sort.
+        self.slots.sort_by_cached_key(|slot| slot.entry);
+        if !self.slots.is_sorted_by_key(|slot| &slot.row.name) {
+            self.slots
+                .sort_by(|first, second| first.row.name.cmp(&second.row.name));
+        }
+        self.slots.dedup_by(|later, known| {
+            let is_same = later.row.name == known.row.name;
+            if is_same {
+                let correction = known.correction.or(later.correction);
+                if (later.counts, later.row.rank()) > (known.counts, known.row.rank()) {
+                    std::mem::swap(later, known);
+                }
+                known.correction = correction;
+            }
+            is_same
+        });
+    }
+
     /// The position of the image or shard that a row was made of, if that has not changed.
-    fn entry_of(&self, row: &Row) -> Option<usize> {
+    fn entry_of(&self, positions: &Positions, row: &Row) -> Option<usize> {
         let is_unchanged = |item: &Item| self.stamper.fits(row.stamp, item);
         let folders = row.name.match_indices('/').map(|(slash, _)| &row.name[..=slash]);
         let keys = [&*row.name].into_iter().chain(folders);
-        let candidates = keys.filter_map(|key| self.positions.get(key).copied());
+        let candidates = keys.filter_map(|key| positions.get(key).copied());
         candidates
             .chain(self.snapshot.facts.is_file.then_some(0))
             .find(|&position| match &self.entries[position] {
@@ -131,14 +164,20 @@ impl<'a> SectionRows<'a> {
         let is_of_this_run = row.run == self.run.number();
         row.is_gone = false;
         row.stamp = item_of(&self.entries[entry]).map_or(0, |item| self.stamper.of(item));
-        let mut spooled = (0, 0, 0);
+        let mut spooled = None;
         if row.kind == RowKind::Answer {
             let payload = std::mem::take(&mut row.payload);
-            if verdict.is_ok() {
-                spooled = (
-                    self.spool.stream_position()?,
-                    payload.json.len(),
-                    payload.values.len(),
+            self.payload_bytes += usize::from(verdict.is_ok()) * (payload.json.len() + payload.values.len());
+            if verdict.is_ok() && self.payload_bytes <= MEMORY_BYTES {
+                row.payload = payload;
+            } else if verdict.is_ok() {
+                spooled = Some(
+                    (
+                        self.spool.stream_position()?,
+                        payload.json.len(),
+                        payload.values.len(),
+                    )
+                        .into(),
                 );
                 self.spool
                     .write_all(payload.json.as_bytes())
@@ -146,46 +185,51 @@ impl<'a> SectionRows<'a> {
                 self.spool.write_all(&payload.values).context(SPOOL_FAILED)?;
             }
         }
-        let name = std::mem::take(&mut row.name);
-        let slot = Slot {
+        self.slots.push(Slot {
             row,
             spooled,
             entry,
             counts: verdict.is_ok(),
             is_new: is_of_this_run || self.snapshot.facts.is_adopted,
             correction: verdict.err().flatten().filter(|_| !is_of_this_run),
-        };
-        match self.slots.entry(name) {
-            Entry::Vacant(vacant) => drop(vacant.insert(slot)),
-            Entry::Occupied(mut known) => {
-                let known = known.get_mut();
-                let correction = known.correction.or(slot.correction);
-                if (slot.counts, slot.row.rank()) > (known.counts, known.row.rank()) {
-                    *known = slot;
-                }
-                known.correction = correction;
-            }
-        }
+        });
         Ok(())
+    }
+
+    fn position_of(&self, name: &str) -> Option<usize> {
+        self.slots
+            .binary_search_by(|slot| slot.row.name.as_str().cmp(name))
+            .ok()
     }
 
     /// What lacks an answer: loose images, known images of shards, and shards that have not been read to their end.
     pub(super) fn open(&self) -> [Vec<Wanted>; 3] {
         let mut of_shards: HashMap<usize, Vec<(&String, &Slot)>> = HashMap::new();
-        for (name, slot) in &self.slots {
+        for slot in &self.slots {
             if slot.row.kind != RowKind::ShardEnd && matches!(self.entries[slot.entry], Listed::Shard(_)) {
-                of_shards.entry(slot.entry).or_default().push((name, slot));
+                of_shards
+                    .entry(slot.entry)
+                    .or_default()
+                    .push((&slot.row.name, slot));
             }
         }
         let [mut loose, mut members, mut shards] = [const { Vec::new() }; 3];
+        let mut next = 0;
         for (position, entry) in self.entries.iter().enumerate() {
-            let valid = self.slots.get(&*entry.key()).filter(|slot| slot.counts);
+            let key = entry.key();
+            let is_next = self.slots.get(next).is_some_and(|slot| slot.row.name == key);
+            let own = if is_next {
+                Some(next)
+            } else {
+                self.position_of(&key)
+            };
+            next = own.map_or(next, |own| own + 1);
+            let valid = own.map(|own| &self.slots[own]).filter(|slot| slot.counts);
             match entry {
                 Listed::Image(item) if valid.is_none() => loose.push(Wanted::Image(item.clone(), None)),
                 Listed::Shard(shard) => {
                     let known = of_shards.remove(&position).unwrap_or_default();
                     // In a store, loose images may be named as if they were in the shard.
-                    let key = entry.key();
                     let namesakes = self.entries[position + 1..]
                         .iter()
                         .take_while(|later| later.key().starts_with(&*key));
@@ -217,7 +261,10 @@ impl<'a> SectionRows<'a> {
     }
 
     fn valid(&self) -> impl Iterator<Item = (&String, &Slot)> {
-        self.slots.iter().filter(|(_, slot)| slot.counts)
+        self.slots
+            .iter()
+            .filter(|slot| slot.counts)
+            .map(|slot| (&slot.row.name, slot))
     }
 
     fn shard_ends(&self) -> anyhow::Result<Vec<ShardEnd>> {
@@ -231,7 +278,7 @@ impl<'a> SectionRows<'a> {
     /// Sorted by name.
     fn unusable(&self) -> anyhow::Result<Vec<Skipped>> {
         let mut all = Vec::from_iter(self.shard_ends()?.into_iter().flat_map(|end| end.unusable));
-        for entry in &self.entries {
+        for entry in self.entries.iter() {
             if let Listed::Unusable(file) = entry {
                 all.push(file.clone());
             }
@@ -242,6 +289,11 @@ impl<'a> SectionRows<'a> {
 
     /// Passes on the rows of files that have gone or changed, and counts those that leave the table.
     pub(super) fn retire(&mut self, mut keep: impl FnMut(Row) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        if self.outdated_files.is_empty() {
+            return Ok(());
+        }
+        let entries = self.entries.clone();
+        let positions = positions_of(&entries);
         let unusable = HashSet::<String>::from_iter(self.unusable()?.into_iter().map(|file| file.name));
         // An interrupted run leaves rows both as they were written and compacted.
         let mut seen = HashSet::new();
@@ -249,10 +301,13 @@ impl<'a> SectionRows<'a> {
             for row in row_file::read(&self.run.base, &file.key)?.unwrap_or_default() {
                 let identity =
                     twox_hash::XxHash3_64::oneshot_with_seed(row.stamp ^ row.round, row.name.as_bytes());
-                if self.entry_of(&row).is_some() || !self.must_keep(&row) || !seen.insert(identity) {
+                if self.entry_of(&positions, &row).is_some()
+                    || !self.must_keep(&row)
+                    || !seen.insert(identity)
+                {
                     continue;
                 }
-                match self.slots.get_mut(&row.name) {
+                match self.position_of(&row.name).map(|own| &mut self.slots[own]) {
                     // Only its time has changed.
                     Some(slot) if slot.row.has_content(row.bytes, row.content) => {
                         slot.is_new &= !slot.row.is_reused || row.is_gone || self.snapshot.facts.is_adopted;
@@ -315,12 +370,11 @@ impl<'a> SectionRows<'a> {
     /// The rows that count, sorted by name.
     pub(super) fn into_rows(self) -> anyhow::Result<impl Iterator<Item = anyhow::Result<Row>> + use<>> {
         let mut unusable = self.unusable()?.into_iter().peekable();
-        let mut slots = self.slots.into_iter().filter(|(_, slot)| slot.counts).peekable();
+        let mut slots = self.slots.into_iter().filter(|slot| slot.counts).peekable();
         let mut spool = self.spool;
-        let mut restore = move |(name, slot): (String, Slot)| {
-            let mut row = Row { name, ..slot.row };
-            if row.kind == RowKind::Answer {
-                let (start, json_bytes, value_bytes) = slot.spooled;
+        let mut restore = move |slot: Slot| {
+            let mut row = slot.row;
+            if let Some(&(start, json_bytes, value_bytes)) = slot.spooled.as_deref() {
                 let mut bytes = vec![0; json_bytes + value_bytes];
                 spool.seek(SeekFrom::Start(start))?;
                 spool.read_exact(&mut bytes)?;
@@ -331,7 +385,7 @@ impl<'a> SectionRows<'a> {
             Ok(row)
         };
         Ok(std::iter::from_fn(move || {
-            match unusable.next_if(|file| slots.peek().is_none_or(|(name, _)| file.name < *name)) {
+            match unusable.next_if(|file| slots.peek().is_none_or(|slot| file.name < slot.row.name)) {
                 Some(file) => Some(Ok(Row {
                     name: file.name,
                     ..Row::of_text(RowKind::Unusable, file.reason)

@@ -7,6 +7,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+use super::columns;
 use super::place::{Place, TableFiles};
 use crate::pass::listing::{Item, Origin, Root};
 use anyhow::Context;
@@ -47,6 +48,8 @@ enum Contents {
     File(Option<Listed>),
     Folder(disk::Tree),
     Prefix(store::Prefix),
+    /// The images in the columns at this URL, of the dataset with this name.
+    Converted(String, Option<String>),
 }
 
 /// A range of the values of [`Listed::key`]. The default has all.
@@ -114,6 +117,20 @@ impl Listed {
     }
 }
 
+impl super::plain_items::Entry for Listed {
+    fn image(&self) -> Option<&Item> {
+        if let Listed::Image(item) = self {
+            Some(item)
+        } else {
+            None
+        }
+    }
+
+    fn of_image(item: Item) -> Listed {
+        Listed::Image(item)
+    }
+}
+
 impl NameRange {
     fn contains(&self, key: &str) -> bool {
         self.after.as_deref().is_none_or(|after| key > after) && !self.ends_before(key)
@@ -167,6 +184,16 @@ impl Source {
         })
     }
 
+    /// The images that a conversion has made of `source`, which is not looked at.
+    pub fn converted(source: &str, columns: &str, name: Option<&str>, out: &Place) -> Source {
+        Source {
+            root: Root::Folder(source.into()),
+            is_file: false,
+            contents: Contents::Converted(columns.into(), name.map(String::from)),
+            table: out.files_in(columns),
+        }
+    }
+
     /// Hands over the files of a range in the order of their keys, until `each` returns false.
     pub fn list(&self, range: &NameRange, each: Visitor<'_>) -> anyhow::Result<()> {
         let mut previous = String::new();
@@ -189,6 +216,21 @@ impl Source {
             Contents::File(_) => Ok(()),
             Contents::Folder(tree) => tree.list(range, &mut visit),
             Contents::Prefix(prefix) => prefix.list(range, &mut visit),
+            Contents::Converted(url, name) => {
+                let mut items = Vec::new();
+                columns::each_item(url, name.as_deref(), |item| {
+                    items.extend(range.contains(&item.name).then_some(item));
+                    Ok(true)
+                })?;
+                items.sort_by(|first, second| first.name.cmp(&second.name));
+                items.dedup_by(|later, first| later.name == first.name);
+                for item in items {
+                    if !each(Listed::Image(item))? {
+                        break;
+                    }
+                }
+                Ok(())
+            }
         }
     }
 
@@ -199,6 +241,9 @@ impl Source {
             Contents::Prefix(prefix) => {
                 prefix.peek(&mut |listed| Ok(self.is_table(&listed) || each(listed)?))
             }
+            Contents::Converted(url, name) => {
+                columns::each_item(url, name.as_deref(), |item| each(Listed::Image(item)))
+            }
             Contents::File(_) | Contents::Folder(_) => self.list(&NameRange::default(), each),
         }
     }
@@ -208,7 +253,7 @@ impl Source {
         let (mut cuts, is_streamed) = match &self.contents {
             Contents::Folder(tree) => (tree.cuts(after)?, false),
             Contents::Prefix(prefix) if prefix.is_streamed()? => (probes::cuts(prefix, after)?, true),
-            Contents::Prefix(_) | Contents::File(_) => (Vec::new(), false),
+            Contents::Prefix(_) | Contents::File(_) | Contents::Converted(..) => (Vec::new(), false),
         };
         cuts.retain(|cut| cut.as_str() > after);
         cuts.sort();

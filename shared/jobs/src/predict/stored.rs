@@ -1,5 +1,6 @@
 //! Bookkeeping in a table's base. All of it can be made again, so damage counts as absence.
 
+use super::plain_items::{self, Entry};
 use crate::pass;
 use imgcalc_data::Base;
 use imgcalc_shared::digest::Digest;
@@ -19,13 +20,13 @@ pub(super) enum StoredList<T> {
     Key(String),
 }
 
-impl<T: Clone + Serialize + DeserializeOwned> StoredList<T> {
+impl<T: Entry + Clone + Serialize + DeserializeOwned> StoredList<T> {
     /// Stores a long list in this folder of the base.
     pub(super) fn new(base: &Base, folder: &str, list: Vec<T>) -> anyhow::Result<StoredList<T>> {
         if list.len() <= INLINE_MAX && serde_json::to_vec(&list)?.len() < 1 << 10 {
             return Ok(StoredList::Inline(list));
         }
-        let bytes = pass::pack(&list)?;
+        let bytes = plain_items::pack(&list).map_or_else(|| pass::pack(&list), Ok)?;
         let key = format!("{folder}/list-{}", Digest::of(&bytes));
         Ok(StoredList::Key(base.put(&key, bytes)?.key))
     }
@@ -40,7 +41,10 @@ impl<T: Clone + Serialize + DeserializeOwned> StoredList<T> {
     pub(super) fn read(&self, base: &Base) -> anyhow::Result<Vec<T>> {
         match self {
             StoredList::Inline(list) => Ok(list.clone()),
-            StoredList::Key(key) => pass::read(base, key),
+            StoredList::Key(key) => {
+                let bytes = base.get(key)?;
+                plain_items::unpack(&bytes).map_or_else(|| pass::open(base, key, &bytes), Ok)
+            }
         }
     }
 }

@@ -234,6 +234,7 @@ impl Bench {
             limits: self.limits,
             white: None,
             columns: None,
+            is_unlisted: false,
             labels: None,
             selection: self.selection(&place)?.store(&base)?,
             extras: Extras::default(),

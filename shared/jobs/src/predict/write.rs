@@ -1,6 +1,6 @@
 //! Writes a stream of rows as the files of a table, and counts them.
 
-use super::cells::{Cells, Extras, cell, columns};
+use super::cells::{Extras, cell, columns};
 use super::coco::CocoLabels;
 use super::doubts::Doubts;
 use super::parquet::ParquetWriter;
@@ -8,7 +8,7 @@ use super::place::{Kind, Place};
 use super::publish::flattened;
 use super::records::{Draft, Records};
 use super::text_formats;
-use super::view::object_rows;
+use super::view::{TableRow, object_rows};
 use crate::pass::listing::Root;
 use imgcalc_data::Base;
 use imgcalc_shared::dataset::Skipped;
@@ -24,7 +24,8 @@ pub(super) const NAMED_MAX: usize = 20;
 const VERSION: u32 = 2;
 
 /// Gives the rows of a part from their start, each time that it is called. They have the cell `file`.
-pub(super) type RowSource<'a> = &'a dyn Fn() -> Box<dyn Iterator<Item = anyhow::Result<Cells>> + 'a>;
+pub(super) type RowSource<'a, 'view> =
+    &'a dyn Fn() -> Box<dyn Iterator<Item = anyhow::Result<TableRow<'view>>> + 'a>;
 
 pub(super) struct TableWriter<'a> {
     pub(super) place: &'a Place,
@@ -80,13 +81,20 @@ impl Counts {
         }
     }
 
-    pub(super) fn add(&mut self, cells: &Cells) {
+    pub(super) fn add(&mut self, row: &TableRow) {
         let count = |all: &mut BTreeMap<String, u64>, name: &str| match all.get_mut(name) {
             Some(count) => *count += 1,
             None => drop(all.insert(name.into(), 1)),
         };
-        let text = |name: &str| cell(cells, name).and_then(Value::as_str);
         self.rows += 1;
+        let cells = match row {
+            TableRow::Class(row) => {
+                count(&mut self.steps, row.step());
+                return count(&mut self.classes, row.class);
+            }
+            TableRow::Cells(cells) => cells,
+        };
+        let text = |name: &str| cell(cells, name).and_then(Value::as_str);
         self.nothing_found +=
             u64::from(cell(cells, "class").is_none() && cell(cells, "confidence").is_some());
         if let Some(reason) = text("error") {
@@ -126,7 +134,7 @@ impl TableWriter<'_> {
         part: u32,
         contents: Digest,
         has_ascii_names: bool,
-        rows: RowSource<'_>,
+        rows: RowSource<'_, '_>,
     ) -> anyhow::Result<()> {
         let records = Records::open(self.place, self.base)?;
         let contents = Digest::of_value(&(VERSION, contents, self.is_ascii(has_ascii_names)));
@@ -166,7 +174,7 @@ impl TableWriter<'_> {
     pub(super) fn write_partial(
         &self,
         has_ascii_names: bool,
-        rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+        rows: &mut dyn Iterator<Item = anyhow::Result<TableRow<'_>>>,
     ) -> anyhow::Result<(String, u64)> {
         let records = Records::open(self.place, self.base)?;
         let (draft, summary) = self.draft(has_ascii_names, rows)?;
@@ -180,28 +188,37 @@ impl TableWriter<'_> {
     fn draft(
         &self,
         has_ascii_names: bool,
-        rows: &mut dyn Iterator<Item = anyhow::Result<Cells>>,
+        rows: &mut dyn Iterator<Item = anyhow::Result<TableRow<'_>>>,
     ) -> anyhow::Result<(Draft, FileSummary)> {
         let columns = columns(self.package, self.extras);
         let mut summary = FileSummary::default();
         let images = rows.inspect(|row| {
-            if let Ok(cells) = row {
-                summary.counts.add(cells);
+            if let Ok(row) = row {
+                summary.counts.add(row);
+            }
+            if let Ok(TableRow::Cells(cells)) = row {
                 summary.doubts.add(cells);
             }
         });
-        let mut rows: Box<dyn Iterator<Item = anyhow::Result<Cells>>> = if self.extras.per_object {
-            Box::new(
-                images.flat_map(|image| flattened(image.map(|image| object_rows(image).into_iter().map(Ok)))),
-            )
+        let mut rows: Box<dyn Iterator<Item = anyhow::Result<TableRow>>> = if self.extras.per_object {
+            let of_objects = |image: TableRow| {
+                object_rows(image.into_cells())
+                    .into_iter()
+                    .map(|cells| Ok(TableRow::Cells(cells)))
+            };
+            Box::new(images.flat_map(move |image| flattened(image.map(of_objects))))
         } else {
             Box::new(images)
         };
+        let as_cells = |row: anyhow::Result<TableRow>| row.map(TableRow::into_cells);
         let (draft, ()) = Draft::filled(self.base, |out| match self.place.kind {
-            Kind::Csv | Kind::Coco => {
-                text_formats::csv(out, &columns, self.is_ascii(has_ascii_names), &mut rows)
-            }
-            Kind::Lines => text_formats::json_lines(out, &columns, &mut rows),
+            Kind::Csv | Kind::Coco => text_formats::csv(
+                out,
+                &columns,
+                self.is_ascii(has_ascii_names),
+                &mut rows.by_ref().map(as_cells),
+            ),
+            Kind::Lines => text_formats::json_lines(out, &columns, &mut rows.by_ref().map(as_cells)),
             Kind::Parquet | Kind::Parts => ParquetWriter::write(out, &columns, &mut rows),
         })?;
         drop(rows);

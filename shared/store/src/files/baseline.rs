@@ -13,6 +13,7 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use imgcalc_codec::Picture;
+use imgcalc_shared::fit::{Filter, Resize};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::{Codec, Encoding, Failure, Files};
 use jpeg_encoder::{ColorType, Encoder, SamplingFactor};
@@ -33,6 +34,7 @@ pub fn encode(pictures: &[Picture], encoding: Encoding) -> Result<Vec<Vec<u8>>, 
         let picture = picture.clone();
         match encoding.codec {
             Codec::JpegScaled(_) => Ok(picture),
+            _ if encoding.is_sharp => Ok(picture.resized(Resize::stretch(Filter::Lanczos), size)),
             _ => Ok(picture.scaled(size)?),
         }
     };
@@ -253,6 +255,21 @@ mod tests {
                 .map(|name| psnr(&picture, &stored(&picture, name.parse().unwrap()).unwrap().0).unwrap());
             assert!(better > plain + 0.3, "{names:?}: {plain} and {better} dB");
         }
+    }
+
+    #[test]
+    fn a_sharp_filter_keeps_more_contrast_of_fine_stripes() {
+        let stripes = (0..64 * 48).map(|at| if at % 6 < 3 { 78 } else { 178 });
+        let picture = Picture::new(SIZE, 1, stripes.collect()).unwrap();
+        let [soft, sharp] = ["jpeg-98/2", "jpeg-98/2-lanczos"].map(|name| {
+            let (found, _) = stored(&picture, name.parse().unwrap()).unwrap();
+            found
+                .samples
+                .iter()
+                .map(|&level| u32::from(level.abs_diff(128)))
+                .sum::<u32>()
+        });
+        assert!(4 * sharp > 5 * soft, "{sharp} and {soft}");
     }
 
     #[test]

@@ -96,41 +96,44 @@ impl Batch {
 
     fn paint<T>(
         &self,
-        render: impl Fn(&Renderer, &[u32], &View, &mut Canvas, &mut [T]),
+        render: impl Fn(&Renderer, &View, &mut Canvas, &mut [T]),
         out: &mut [T],
     ) -> Result<(), Failure> {
         let renderer = &self.loader.renderer;
         check_length(out.len(), renderer.values() * self.items.len())?;
-        let mut desk = self.decoded()?;
-        for ((item, place), out) in self
-            .items
-            .iter()
-            .zip(&desk.places)
-            .zip(out.chunks_exact_mut(renderer.values()))
-        {
-            render(
+        let mut desk = locked(&self.loader.desks).pop().unwrap_or_default();
+        for (nth, item) in self.by_object() {
+            let planes = renderer.planes(&mut desk.canvas);
+            item.slot.planes(
+                self.loader.base(),
+                item.row as usize,
                 renderer,
-                &desk.entries[place.clone()],
-                &item.view,
-                &mut desk.canvas,
-                out,
-            );
+                planes,
+                &mut desk.buffers,
+            )?;
+            let out = &mut out[nth * renderer.values()..][..renderer.values()];
+            render(renderer, &item.view, &mut desk.canvas, out);
         }
         locked(&self.loader.desks).push(desk);
         Ok(())
     }
 
-    /// Decodes the images of one object after those of the other, so that its tables stay in the processor's cache.
+    /// The images of one object come after those of the other, so that its tables stay in the processor's cache.
+    fn by_object(&self) -> Vec<(usize, &Item)> {
+        let mut items = Vec::from_iter(self.items.iter().enumerate());
+        items.sort_unstable_by_key(|(_, item)| (item.part, item.image));
+        items
+    }
+
+    /// With the entries of all images.
     fn decoded(&self) -> Result<Desk, Failure> {
         if let Some(desk) = locked(&self.desk).take() {
             return Ok(desk);
         }
         let mut desk = locked(&self.loader.desks).pop().unwrap_or_default();
-        let mut items = Vec::from_iter(self.items.iter().enumerate());
-        items.sort_unstable_by_key(|(_, item)| (item.part, item.image));
         desk.entries.clear();
-        desk.places.resize(items.len(), 0..0);
-        for (nth, item) in items {
+        desk.places.resize(self.items.len(), 0..0);
+        for (nth, item) in self.by_object() {
             let start = desk.entries.len();
             item.slot.append(
                 self.loader.base(),

@@ -6,7 +6,7 @@ use crate::base::unreadable;
 use crate::dataset::columns::{self, Gates};
 use bytes::Bytes;
 use imgcalc_codec::column::{CodedImages, Footer, SparseDecoding, key_of};
-use imgcalc_codec::sparse::Entries;
+use imgcalc_codec::sparse::{Entries, Renderer};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
@@ -156,6 +156,27 @@ impl Slot {
 
     pub(super) fn has_failed(&self) -> bool {
         matches!(self.images.get(), Some(Err(_)))
+    }
+
+    /// Waits for the images, and writes the planes of one to `planes`, which must hold zeros.
+    pub(super) fn planes(
+        &self,
+        base: &Base,
+        row: usize,
+        renderer: &Renderer,
+        planes: &mut [i16],
+        buffers: &mut SparseDecoding,
+    ) -> Result<(), Failure> {
+        match self.images.wait().as_ref().map_err(Failure::clone)? {
+            Images::Coded(coded, prefix, key) => coded
+                .planes_into(prefix, row, planes, buffers)
+                .map_err(|error| columns::unreadable(base, key, &error)),
+            Images::Decoded(all) => {
+                all.image(row)
+                    .for_each(|entries| renderer.unpack(entries, planes));
+                Ok(())
+            }
+        }
     }
 
     /// Waits for the images, and appends the entries of one.

@@ -1,6 +1,7 @@
 //! Rows to the columns of a Parquet file, and back. A missing value is 0 or empty.
 
 use super::Header;
+use crate::parquet::slices;
 use crate::row::{Content, Row, RowKind};
 use crate::view::KeptAnswer;
 use anyhow::{Context, ensure};
@@ -11,7 +12,7 @@ use imgcalc_store::Base;
 use imgcalc_store::base::unreadable;
 use parquet::basic::Compression;
 use parquet::column::reader::ColumnReaderImpl;
-use parquet::data_type::{ByteArray, ByteArrayType, DataType, Int64Type};
+use parquet::data_type::{ByteArrayType, DataType, Int64Type};
 use parquet::file::metadata::{ColumnChunkMetaData, KeyValue};
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::serialized_reader::SerializedPageReader;
@@ -22,7 +23,8 @@ use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
 
 const WHAT: &str = "imgcalc-answers";
-const VERSION: u32 = 1;
+/// Version 1 had the scores of classes in the text of an answer, and no file with Snappy.
+const VERSION: u32 = 2;
 /// Stand around the sealed footer, which is thereby found without parsing anything that no checksum covers. JSON never holds them.
 const FOOTER_START: &str = "\u{1}imgcalc\u{2}";
 const FOOTER_END: &str = "\u{3}";
@@ -46,6 +48,17 @@ struct Footer<H> {
     header: H,
     /// The start, length and checksum of each column.
     columns: Vec<(u64, u64, u64)>,
+    /// The files of workers are small and soon replaced. Setting Zstandard up for their columns would take longer than it saves.
+    #[serde(default)]
+    is_snappy: bool,
+}
+
+fn compression(is_snappy: bool) -> Compression {
+    if is_snappy {
+        Compression::SNAPPY
+    } else {
+        Compression::ZSTD(Default::default())
+    }
 }
 
 fn numbers_of(row: &Row) -> [u64; NUMBERS] {
@@ -136,8 +149,9 @@ fn row_of(numbers: [u64; NUMBERS], binaries: [&[u8]; 5]) -> anyhow::Result<Row> 
 }
 
 pub fn encode(header: &Header, rows: &[Row]) -> anyhow::Result<Vec<u8>> {
+    let is_snappy = header.note.is_some();
     let properties = WriterProperties::builder()
-        .set_compression(Compression::ZSTD(Default::default()))
+        .set_compression(compression(is_snappy))
         .set_dictionary_enabled(false)
         .set_statistics_enabled(EnabledStatistics::None)
         .build();
@@ -152,13 +166,11 @@ pub fn encode(header: &Header, rows: &[Row]) -> anyhow::Result<Vec<u8>> {
     }
     for append in BINARY_COLUMNS {
         let mut all = Vec::new();
-        let ranges = Vec::from_iter(rows.iter().map(|row| {
-            let start = all.len();
+        let ends = Vec::from_iter(rows.iter().map(|row| {
             append(row, &mut all);
-            start..all.len()
+            all.len()
         }));
-        let all = Bytes::from(all);
-        let values = Vec::from_iter(ranges.into_iter().map(|range| ByteArray::from(all.slice(range))));
+        let values = slices(all, &ends);
         let mut column = group.next_column()?.context("the schema lacks a column")?;
         column.typed::<ByteArrayType>().write_batch(&values, None, None)?;
         column.close()?;
@@ -173,7 +185,15 @@ pub fn encode(header: &Header, rows: &[Row]) -> anyhow::Result<Vec<u8>> {
             checksum(&file.inner()[start as usize..][..length as usize]),
         )
     }));
-    let sealed = String::from_utf8(envelope::seal_densely(WHAT, VERSION, &Footer { header, columns }))?;
+    let sealed = String::from_utf8(envelope::seal_densely(
+        WHAT,
+        VERSION,
+        &Footer {
+            header,
+            columns,
+            is_snappy,
+        },
+    ))?;
     file.append_key_value_metadata(KeyValue::new(
         WHAT.into(),
         format!("{FOOTER_START}{sealed}{FOOTER_END}"),
@@ -215,7 +235,7 @@ impl Footer<Header> {
         let rows = self.header.contents.rows as usize;
         let descriptor = SchemaDescriptor::new(SCHEMA.clone()).column(position);
         let metadata = ColumnChunkMetaData::builder(descriptor.clone())
-            .set_compression(Compression::ZSTD(Default::default()))
+            .set_compression(compression(self.is_snappy))
             .set_data_page_offset(start as i64)
             .set_total_compressed_size(length as i64)
             .set_num_values(rows as i64)

@@ -1,11 +1,12 @@
 //! What is kept of an answer: numbers of classes and scores, without names, and more than the table shows.
 //!
 //! ```text
-//! [{"step":"model"},{"classes":[[3,0.9],[0,0.1]]}]
-//!  └─ the header ─┘ └──────── the finding ───────┘
+//! [{"step":"model"},{"text":[3,0,7]}]
+//!  └─ the header ─┘ └─ the finding ┘
 //! ```
 //!
-//! The header says which views the answer serves, and can be read without the rest.
+//! The header says which views the answer serves, and can be read without the rest. Vectors and the scores of classes are kept
+//! as binary numbers beside that text.
 
 use crate::cells::Cells;
 use anyhow::Context;
@@ -21,11 +22,17 @@ use std::borrow::Cow;
 /// A floor that no threshold reaches.
 const NO_FLOOR: f64 = 2.0;
 
+/// What stands around the step in the text of most classifiers' answers. That text is written and recognised without a parser.
+const PLAIN: [&str; 2] = [r#"[{"step":""#, r#""},{"classes":[]}]"#];
+/// A class and its score.
+const SCORE_BYTES: usize = 6;
+
 /// An answer as it is stored.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KeptAnswer {
     pub json: String,
-    /// The numbers of a [`Finding::Vector`], as little-endian float32.
+    /// The numbers of a [`Finding::Vector`] as float32, or [`Finding::Classes`] as pairs of uint16 and float32; all little-endian.
+    /// Up to version 0.5, classes were in the text.
     pub values: Vec<u8>,
 }
 
@@ -133,6 +140,21 @@ pub(super) fn choices_of(package: &Package) -> Digest {
     Digest::of_value(&(&package.classes, threshold_of(package), detected_by(package)))
 }
 
+/// Whether JSON writes this text as it is.
+fn is_plain(text: &str) -> bool {
+    text.bytes()
+        .all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\')
+}
+
+fn bytes_of(scores: &[(u16, f32)]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(SCORE_BYTES * scores.len());
+    for (class, score) in scores {
+        bytes.extend(class.to_le_bytes());
+        bytes.extend(score.to_le_bytes());
+    }
+    bytes
+}
+
 impl KeptAnswer {
     /// The finding must hold all that counts in `package`, and only finite numbers. If it also holds every label or object from some
     /// score, that score is `floor`. `has_full_masks` says whether such masks were asked for.
@@ -172,6 +194,12 @@ impl KeptAnswer {
                     .is_some_and(|objects| !objects[0]["mask"].is_null());
                 header.choices = Some(choices_of(package));
             }
+            Finding::Classes(scores) if is_plain(step) => {
+                return KeptAnswer {
+                    json: [PLAIN[0], step, PLAIN[1]].concat(),
+                    values: bytes_of(scores),
+                };
+            }
             Finding::Classes(_) | Finding::Vector { .. } | Finding::Text(_) => {}
         }
         // Our own detectors give only coarse masks.
@@ -180,14 +208,33 @@ impl KeptAnswer {
     }
 
     fn encode(header: &Header, finding: &Finding) -> KeptAnswer {
+        let (finding, values) = match finding {
+            Finding::Classes(scores) => (&Finding::Classes(Vec::new()), bytes_of(scores)),
+            Finding::Vector { values } => (
+                finding,
+                values.iter().flat_map(|value| value.to_le_bytes()).collect(),
+            ),
+            other => (other, Vec::new()),
+        };
         KeptAnswer {
             json: serde_json::to_string(&(header, finding)).expect("numbers and text serialise"),
-            values: if let Finding::Vector { values } = finding {
-                values.iter().flat_map(|value| value.to_le_bytes()).collect()
-            } else {
-                Vec::new()
-            },
+            values,
         }
+    }
+
+    /// The step, if it is all that the header says, and the finding is [`KeptAnswer::scores`].
+    pub(super) fn plain_step(&self) -> Option<&str> {
+        self.json
+            .strip_prefix(PLAIN[0])?
+            .strip_suffix(PLAIN[1])
+            .filter(|step| is_plain(step))
+    }
+
+    pub(super) fn scores(&self) -> impl Iterator<Item = (u16, f32)> {
+        let pair = |&[low, high, ref score @ ..]: &[u8; SCORE_BYTES]| {
+            (u16::from_le_bytes([low, high]), f32::from_le_bytes(*score))
+        };
+        self.values.as_chunks().0.iter().map(pair)
     }
 
     pub fn note_log_sum(&mut self, log_sum: f32) {
@@ -215,6 +262,12 @@ impl KeptAnswer {
     }
 
     pub(super) fn header(&self) -> Option<Header<'_>> {
+        if let Some(step) = self.plain_step() {
+            return Some(Header {
+                step: step.into(),
+                ..Header::default()
+            });
+        }
         Header::deserialize(&mut serde_json::Deserializer::from_str(
             self.json.strip_prefix('[')?,
         ))
@@ -224,8 +277,12 @@ impl KeptAnswer {
     pub fn decode(&self) -> anyhow::Result<(Header<'_>, Finding)> {
         let (header, mut finding): (Header, Finding) = serde_json::from_str(&self.json)
             .context("a kept answer cannot be read; if a newer release wrote it, upgrade imgcalc")?;
-        if let Finding::Vector { values } = &mut finding {
-            values.extend(self.values.as_chunks().0.iter().copied().map(f32::from_le_bytes));
+        match &mut finding {
+            Finding::Vector { values } => {
+                values.extend(self.values.as_chunks().0.iter().copied().map(f32::from_le_bytes))
+            }
+            Finding::Classes(scores) => scores.extend(self.scores()),
+            _ => {}
         }
         Ok((header, finding))
     }

@@ -278,12 +278,10 @@ mod tests {
             footer
                 .sparse(&object, keep, quant, &mut entries, &mut Default::default())
                 .unwrap();
-            renderer.render(
-                &Vec::from_iter(entries.image(0).flatten().copied()),
-                &View::whole(plane),
-                &mut Default::default(),
-                &mut found,
-            );
+            let mut canvas = Default::default();
+            let all = Vec::from_iter(entries.image(0).flatten().copied());
+            renderer.unpack(&all, renderer.planes(&mut canvas));
+            renderer.render(&View::whole(plane), &mut canvas, &mut found);
 
             let shape = InputShape {
                 channels,

@@ -143,7 +143,8 @@ fn check_table(steps: u32, batches: u64) {
             .judge(&planes, &labels)
             .unwrap()
             .iter()
-            .filter(|(right, _)| *right)
+            .inspect(|judged| assert_eq!(judged.is_right, judged.margin > 0.0))
+            .filter(|judged| judged.is_right)
             .count();
         (
             right,

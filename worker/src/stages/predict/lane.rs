@@ -187,7 +187,7 @@ impl RoundLane {
             findings.from_columns += u64::from(image.values.is_some());
             let input = match &image.file {
                 Some(file) => file.clone().ok().map(Input::File),
-                None => image.values.clone().map(Input::Values),
+                None => image.values.clone().map(Input::Column),
             };
             inputs.extend(input.map(|input| (place, input, self.route(image))));
         }

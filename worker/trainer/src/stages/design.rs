@@ -9,7 +9,7 @@ use imgcalc_data::{Base, dataset};
 use imgcalc_engine::{Planes, TableLearner};
 use imgcalc_shared::dataset::{Manifest, Truth, class_sizes};
 use imgcalc_shared::detection::{GUESSED_MAP, mean_precision};
-use imgcalc_shared::task::{Failure, Input, Outcome, ScoreTask, Scores, SharedNet, TableTask};
+use imgcalc_shared::task::{Failure, Input, MARGIN_UNITS, Outcome, ScoreTask, Scores, SharedNet, TableTask};
 use imgcalc_worker::stages::ahead::ahead;
 use imgcalc_worker::stages::sizes;
 use std::ops::Range;
@@ -35,6 +35,7 @@ pub(super) fn score(
     let weights = measure.weights(&sizes);
     let (mut right, mut confidence) = (vec![0; sizes.len()], 0.0);
     let mut file_bytes = 0;
+    let mut margins = vec![Vec::new(); sizes.len()];
     let instances = dataset::load_instances(base, &images.manifest)?;
     let mut objects = Vec::new();
     let encoded = images.manifest.cut(&images.validation).map(|run| {
@@ -52,9 +53,11 @@ pub(super) fn score(
                 objects.extend(net.detect(&planes)?);
                 continue;
             }
-            for ((is_right, chance), &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
-                right[usize::from(label)] += u32::from(is_right);
-                confidence += chance * weights[usize::from(label)];
+            for (judged, &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
+                let class = usize::from(label);
+                right[class] += u32::from(judged.is_right);
+                confidence += judged.chance * weights[class];
+                margins[class].push((judged.margin * MARGIN_UNITS).round() as i8);
             }
         }
         Ok::<_, Failure>(())
@@ -86,7 +89,11 @@ pub(super) fn score(
         scores.confidence = 0.75 * map.accuracy() + 0.25 * map.masks_75.unwrap_or(map.boxes_75);
         scores.guessing = GUESSED_MAP;
     }
-    Ok(Outcome::Score(scores))
+    Ok(if task.has_margins {
+        Outcome::Margins { scores, margins }
+    } else {
+        Outcome::Score(scores)
+    })
 }
 
 pub(super) fn learn(

@@ -42,6 +42,9 @@ pub(crate) struct Args {
     /// Use this instead of the recommendation: a format, or files such as webp-75.
     #[arg(long = "as", value_name = "STORAGE")]
     storage: Option<String>,
+    /// Code new columns in the fewest bytes. They hold the same values, and take longer to read.
+    #[arg(long)]
+    smallest: bool,
     /// The name of the dataset, for a format [default: that of the build].
     #[arg(long)]
     name: Option<String>,
@@ -274,12 +277,16 @@ impl Args {
         };
         let model = build.model.as_ref().map(|setup| &setup.model);
         let mut recipe = Recipe::new(&Base::open_existing(&build.base)?, &build.dataset, model, storage)?;
+        ensure!(
+            !self.smallest || storage.format().is_some(),
+            "--smallest chooses the coder of columns, but {storage} means ordinary files"
+        );
+        recipe.is_smallest = self.smallest;
         if self.is_for_students(view) {
             ensure!(
                 !self.verify,
                 "these columns are for students, and do not replace the source; there is nothing to verify"
             );
-            recipe.is_for_students = true;
             recipe.is_scaled = of_students(view)?.1;
             options.labels.none |= self.source.as_typed().len() == 1;
         }

@@ -75,9 +75,12 @@ pub(crate) struct Args {
     /// Read large JPEG files at a smaller scale, like Pillow's `draft`. That is faster, and changes a few answers without a proof.
     #[arg(long)]
     scaled_jpeg: bool,
-    /// Let students read the columns that `imgcalc convert` has put there, in place of unchanged files.
+    /// Let a trained net or students read the columns that `imgcalc convert` has put there, in place of unchanged files.
     #[arg(long, value_name = "PLACE")]
     columns: Option<String>,
+    /// Answer the images in the columns, without looking at the files that they were made of. This is done anyway if their folder is gone.
+    #[arg(long, conflicts_with_all = ["faster", "exif"])]
+    no_listing: bool,
     /// The name of their dataset, if there are several.
     #[arg(long)]
     name: Option<String>,

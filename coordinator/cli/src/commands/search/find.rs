@@ -52,6 +52,7 @@ const HELD_OUT: u32 = 20;
 /// The default limit on the images from each of the source's splits, and the least that it allows for an average class.
 const LIMIT: u32 = 10_000;
 const CLASS_IMAGES: u32 = 20;
+const LOSE: f64 = 0.01;
 /// A longer run gets advice on how to shorten it, in seconds.
 const PATIENCE: f64 = 3600.0;
 
@@ -88,9 +89,11 @@ pub(crate) struct Args {
     /// Most accuracy to lose; without labels, answers to change.
     ///
     /// The loss is against your own files, and 1% is one percentage point. For a model without labels, it is the share of its
-    /// answers that may change.
-    #[arg(long, value_parser = units::parse_share, value_name = "SHARE", default_value = "1%")]
-    lose: f64,
+    /// answers that may change. With --time, it is what a smaller format may cost the winning net.
+    ///
+    /// [default: 1%; with --time, a third of that]
+    #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
+    lose: Option<f64>,
     #[command(flatten)]
     protection: ProtectArgs,
     /// The cost to minimise.
@@ -219,6 +222,11 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
 }
 
 impl Args {
+    /// What a confirmation allows.
+    fn lose(&self) -> f64 {
+        self.lose.unwrap_or(LOSE)
+    }
+
     /// Describes this process to others that want the data directory.
     fn what(&self) -> String {
         format!("imgcalc find {}", self.images.source.display())
@@ -311,7 +319,7 @@ impl Args {
             shelf: self.tournament.shelf.clone().map(|shelf| shelf.0),
             seed: self.tournament.seed,
             batch: self.speed.batch.filter(|_| self.time.is_some()),
-            lose: self.lose,
+            lose: self.lose(),
             goal: joint.map_or(self.goal.goal(), |_| Goal::Time),
             workers,
             threads,
@@ -381,6 +389,8 @@ impl Args {
         let is_for_detector = has_boxes && self.goal.goal() == Goal::Time && !self.speed.faster;
         (self.time.is_some() || is_for_detector && !has_design()).then(|| JointSearch {
             time: self.time,
+            lose: self.lose.filter(|_| self.is_for_tournament),
+            bytes: self.tournament.bytes,
             ..JointSearch::default()
         })
     }

@@ -69,6 +69,7 @@ fn seconds_of_scores(rest: &Unplanned) -> f64 {
                 shared: task.shared.clone(),
                 input: Input::Format(task.format),
                 counts_scored_images: true,
+                has_margins: false,
             });
             seconds += formats.count() as f64 * rest.prices.seconds(rest.build, &score);
         }

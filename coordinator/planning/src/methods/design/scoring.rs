@@ -118,6 +118,7 @@ impl<'d, 'a> Designing<'d, 'a> {
             shared: self.net_for(name.input()),
             input: name.input(),
             counts_scored_images: self.design.has_strong_rivals,
+            has_margins: false,
         };
         if let Some(&Outcome::Score(scores)) = self.outcome(Task::Score(task)) {
             self.facts.scored.push(Estimate { name, scores });

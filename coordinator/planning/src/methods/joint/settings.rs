@@ -13,6 +13,12 @@ pub struct JointSearch {
     pub epochs: u32,
     /// AdamW's peak learning rate for found nets that start from random weights. The spec's rate may not suit them.
     pub learning_rate: f64,
+    /// The most accuracy that a smaller format may cost a tournament's winner, 0 to 1. `None` stands for a third of a point.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lose: Option<f64>,
+    /// The most bytes for an image in that format.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<f64>,
 }
 
 impl Default for JointSearch {
@@ -21,6 +27,8 @@ impl Default for JointSearch {
             time: None,
             epochs: 40,
             learning_rate: 0.005,
+            lose: None,
+            bytes: None,
         }
     }
 }

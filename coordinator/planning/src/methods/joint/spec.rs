@@ -111,6 +111,13 @@ pub(crate) fn check(spec: &Spec) -> Result<(), FieldError> {
         rate,
         "must be above 0 and below 100",
     )?;
+    if let Some(lose) = joint.lose {
+        let allowed = "must be above 0 and at most 0.5; one percentage point is 0.01";
+        ensure(lose > 0.0 && lose <= 0.5, "search.joint.lose", lose, allowed)?;
+    }
+    if let Some(bytes) = joint.bytes {
+        within("search.joint.bytes", bytes, 1.0..=1e9)?;
+    }
     let has_chain = !matches!(spec.method, Method::Design | Method::Sensitivity);
     let allowed = "a joint search compares formats by the chain or the embedding; leave this field out";
     ensure(has_chain, "method", format!("{:?}", spec.method.name()), allowed)?;

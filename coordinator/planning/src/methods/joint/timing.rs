@@ -252,6 +252,7 @@ pub(in crate::methods) fn shrunk_jpeg(build: &Build, format: Format) -> Files {
             divisor: 16 >> count.trailing_zeros(),
             multiplier: count >> count.trailing_zeros(),
             codec: RIVAL_CODEC,
+            is_sharp: false,
         })
     };
     let mut all = Vec::from_iter((1..=16).map(sixteenths));

@@ -11,6 +11,8 @@ use imgcalc_shared::training::Tuning;
 const TASK_SECONDS: f64 = 0.4;
 /// Until it is measured, a step counts as this many forward passes.
 const FORWARD_PASSES_IN_STEP: f64 = 3.0;
+/// A smaller loss of validation accuracy may be chance.
+pub(super) const HARM: f64 = 0.03;
 
 #[derive(Clone)]
 pub(super) struct Entrant {
@@ -21,7 +23,7 @@ pub(super) struct Entrant {
     pub(super) pace: Pace,
     /// [`Pace::forward`] after its first training.
     pub(super) first_forward: Option<f64>,
-    /// Its last training that has not seen the validation images, and its last one that has.
+    /// Its last training in the contest, and its last piece of the winner's training.
     pub(super) clean: Lineage,
     pub(super) last: Option<Lineage>,
     /// The formats on which it has missed the time limit.
@@ -44,8 +46,20 @@ pub(super) struct Lineage {
     pub(super) accuracy: Option<f64>,
 }
 
+/// What a training is for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Role {
+    /// A head, the first answer or a rung. Its validation accuracy ranks its entrant.
+    Contest,
+    /// A piece of the winner's long training.
+    Final,
+    /// A link of the chain.
+    Link,
+}
+
 /// A training that has succeeded.
 pub(super) struct Training {
+    pub(super) role: Role,
     pub(super) entrant: usize,
     pub(super) id: TaskId,
     pub(super) task: TrainTask,
@@ -71,6 +85,14 @@ impl Lineage {
 }
 
 impl Training {
+    /// While its rate is high, a net is worse than it will be.
+    pub(super) fn is_annealed(&self) -> bool {
+        self.task
+            .hyper
+            .tuning_steps()
+            .is_none_or(|piece| piece.rate_shares[1] == 0.0)
+    }
+
     pub(super) fn has_seen_validation(&self) -> bool {
         self.task
             .hyper
@@ -198,12 +220,10 @@ impl Entrant {
 
     /// Records a training. One that has done harm is not continued, and the next one gets a lower rate.
     pub(super) fn learn(&mut self, training: &Training, trained: &Trained, took: Option<&MachineTime>) {
-        /// A smaller loss of accuracy may be chance.
-        const HARM: f64 = 0.03;
         const RATE_AFTER_HARM: f64 = 0.35;
         let task = &training.task;
         self.seconds += took.map_or(0.0, |took| took.device_ms() as f64 / 1e3);
-        if task.input.stored_format().is_none() || task.hyper.tuning == Some(Tuning::Mirrors) {
+        if training.role == Role::Link || task.hyper.tuning == Some(Tuning::Mirrors) {
             return;
         }
         let is_head = task.hyper.tuning == Some(Tuning::Head);
@@ -216,7 +236,7 @@ impl Entrant {
         self.first_forward.get_or_insert(self.pace.forward);
         let images = if is_head { 0 } else { task.images_seen() };
         self.images_seen += images;
-        let before = if training.has_seen_validation() {
+        let before = if training.role == Role::Final {
             self.furthest()
         } else {
             self.clean
@@ -228,16 +248,11 @@ impl Entrant {
         };
         if is_head {
             self.head_accuracy = after.accuracy;
-        } else if !training.has_seen_validation() {
+        } else if training.role == Role::Contest {
             self.rung_accuracies.push(trained.accuracy);
         }
-        // While its rate is high, a net is worse than it will be.
-        let is_annealed = task
-            .hyper
-            .tuning_steps()
-            .is_none_or(|piece| piece.rate_shares[1] == 0.0);
         let bar = self.clean.accuracy.map_or(0.0, |accuracy| {
-            if is_annealed {
+            if training.is_annealed() {
                 accuracy - HARM
             } else {
                 (accuracy + trained.guessing) / 2.0 - HARM
@@ -245,7 +260,7 @@ impl Entrant {
         });
         if trained.accuracy < bar {
             self.rate_share *= RATE_AFTER_HARM;
-        } else if training.has_seen_validation() {
+        } else if training.role == Role::Final {
             self.last = Some(after);
         } else {
             self.clean = after;

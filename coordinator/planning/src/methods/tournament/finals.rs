@@ -1,16 +1,12 @@
 //! The winner of the rungs: its checks, and the training that gets the rest of the budget.
 
 use super::TournamentPlanner;
-use super::entrant::Lineage;
+use super::entrant::Role;
 use super::recipe::{Piece, STEPS_MIN};
 use super::rounds::Halt;
 use super::sizing::{Timing, median};
-use super::test::{RIVAL_SHARE, storages};
-use crate::methods::joint::timing::shrunk_jpeg;
-use crate::plan::Stage;
 use crate::plan::confirm::finalists_timing;
-use crate::plan::recipe::on_input;
-use imgcalc_shared::task::{MirrorLoss, Outcome, Start};
+use imgcalc_shared::task::{FinalistTimes, MirrorLoss, Outcome, Storage};
 use imgcalc_shared::training::{Augment, Tuning};
 
 /// A winner that takes more than this share of the limit gets smaller pictures, which aim at the second share.
@@ -25,14 +21,12 @@ const ERRORS: f64 = 2.0;
 /// one ends with the budget. A training is divided only if it lasts this many times what a piece costs to start.
 const PIECES: [f64; 3] = [0.5, 0.35, 0.15];
 const DIVIDED_FROM: f64 = 15.0;
-/// One that is not has no later piece to absorb a delay, so it plans only this share of its time.
+/// After a delay, a piece keeps this share of its planned time, at the cost of the chain. Without it, the rate would not reach zero.
+const LEAST_SHARE: f64 = 0.6;
+/// One that is not divided has no later piece to absorb a delay, so it plans only this share of its time.
 const UNDIVIDED_SHARE: f64 = 0.93;
 /// A further training has this share of the first one's learning rate, so that a short one does not undo it.
 const FURTHER_RATE_SHARE: f64 = 0.4;
-/// The same for the short training on JPEG files, which sees at most this many images.
-const RIVAL_RATE_SHARE: f64 = 0.1;
-const RIVAL_IMAGES_MAX: f64 = 8_000.0;
-const RIVAL_VALIDATION_IMAGES: u32 = 64;
 
 impl TournamentPlanner<'_, '_> {
     /// Returns the best entrant that keeps the limit when it is timed beside the reference. It is then tested on mirrored images, and
@@ -55,9 +49,17 @@ impl TournamentPlanner<'_, '_> {
             }
         }
         self.want_reference();
-        self.prepare_test(self.entrants[winner].format);
         self.test_mirrors(winner);
         self.end_round().map(|()| winner)
+    }
+
+    /// What the limit is multiplied by in this timing, if it refers to the reference.
+    pub(super) fn drift(&self, times: &FinalistTimes) -> f64 {
+        if self.joint.time.is_some_and(|time| time.is_relative()) {
+            median(&times.rows[0]).total_us() / self.timings.reference_us
+        } else {
+            1.0
+        }
     }
 
     /// If it does not, it gets smaller pictures where that would help.
@@ -68,20 +70,16 @@ impl TournamentPlanner<'_, '_> {
         let task = |class: &str| {
             vec![finalists_timing(
                 build,
-                storages(build, format).into(),
+                vec![Storage::Files(build.reference()), Storage::Format(format)],
                 net.clone(),
                 class,
             )]
         };
-        let Some(times) = self.time(build.confirming_class(), task)?[0] else {
-            return Ok(true);
-        };
-        let is_relative = self.joint.time.is_some_and(|time| time.is_relative());
-        let drift = if is_relative {
-            median(&times.rows[0]).total_us() / self.timings.reference_us
-        } else {
-            1.0
-        };
+        let before = self.purse.left();
+        let times = self.time(build.confirming_class(), task)?[0];
+        self.check_seconds = before - self.purse.left();
+        let Some(times) = times else { return Ok(true) };
+        let drift = self.drift(times);
         let [most_us, aimed_us] = TIME_SHARES.map(|share| share * drift * self.timings.limit_us);
         let timing = Timing::of(build, &net, format, &times.rows[1]);
         let entrant = &mut self.entrants[at];
@@ -143,15 +141,16 @@ impl TournamentPlanner<'_, '_> {
         });
     }
 
-    /// Trains it on the training and the validation images for all that is left, and then adapts the best net to JPEG files.
+    /// Trains it on the training and the validation images that the chain does not need, for all that the chain and the tests leave.
     pub(super) fn train_winner(&mut self, at: usize) -> Result<(), Halt> {
         let build = self.draft.build;
+        let joined = self.tournament.validation_images - self.keep_choosing_images(at);
         let entrant = &self.entrants[at];
         let images = self.images_max() - entrant.furthest().images_seen as f64;
-        let available = build.images.train + self.tournament.validation_images;
+        let available = build.images.train + joined;
         let start_seconds =
             entrant.pace.running(self.validation_images) + f64::from(available) * entrant.pace.read;
-        let seconds = self.seconds_for_winner();
+        let seconds = self.seconds_for_winner(at);
         let whole_seconds = start_seconds + images * entrant.pace.step;
         let is_divided = whole_seconds > seconds / 2.0 && seconds > DIVIDED_FROM * start_seconds;
         let pieces = if is_divided { &PIECES[..] } else { &[1.0] };
@@ -160,74 +159,37 @@ impl TournamentPlanner<'_, '_> {
         } else {
             1.0
         };
-        self.seconds_ahead = seconds.min(whole_seconds.max(0.0)) + self.seconds_for_tests();
+        self.seconds_ahead =
+            seconds.min(whole_seconds.max(0.0)) + self.seconds_for_chain(at) + self.seconds_for_tests();
         for (nth, share) in pieces.iter().enumerate() {
             let [ahead, after] = [nth, nth + 1].map(|from| pieces[from..].iter().sum::<f64>().abs());
             let entrant = &self.entrants[at];
+            let before_tests = self.purse.left() - self.seconds_for_tests();
+            let least = (LEAST_SHARE * share * seconds).min(before_tests / 2.0);
             let piece = Piece {
                 from: entrant.furthest(),
-                seconds: self.seconds_for_winner() * share / ahead
+                seconds: (self.seconds_for_winner(at) * share / ahead).max(least)
                     * if is_divided { 1.0 } else { UNDIVIDED_SHARE },
                 images_max: images * share,
                 rate_shares: [peak * ahead, peak * after],
-                validation_images: self.tournament.validation_images,
+                validation_images: joined,
             };
-            let task = self.piece(entrant, piece, self.mirroring.unwrap_or_default());
+            let mut task = self.piece(entrant, piece, self.mirroring.unwrap_or_default());
+            // Otherwise each piece would begin with the same ones, and the validation images would tilt the mixture.
+            task.images.train = build.images.train;
             if task
                 .hyper
                 .tuning_steps()
                 .is_some_and(|piece| piece.steps > STEPS_MIN)
             {
-                self.train(vec![(at, task)]);
+                self.train_as(Role::Final, vec![(at, task)]);
                 self.end_round()?;
             }
         }
-        self.train_rival()
+        Ok(())
     }
 
-    fn seconds_for_winner(&self) -> f64 {
-        (self.purse.left() - self.seconds_for_tests()).max(0.0)
-    }
-
-    /// The best net briefly learns JPEG files of its pictures' size, so that the answer can compare them with its format. The budget may cut that off.
-    fn train_rival(&mut self) -> Result<(), Halt> {
-        let build = self.draft.build;
-        let Some((best, _)) = self.best().filter(|_| self.rival().is_none()) else {
-            return Ok(());
-        };
-        let at = best.entrant;
-        let entrant = &self.entrants[at];
-        let piece = Piece {
-            from: Lineage {
-                start: Start::Weights(best.id),
-                ..entrant.furthest()
-            },
-            seconds: RIVAL_SHARE * self.purse.granted() / 2.0 + entrant.pace.running(self.validation_images),
-            images_max: RIVAL_IMAGES_MAX.min(build.images.train.into()),
-            rate_shares: [RIVAL_RATE_SHARE, 0.0],
-            validation_images: 0,
-        };
-        let files = shrunk_jpeg(build, best.task.input.stored_format().unwrap_or(entrant.format));
-        let mut task = on_input(
-            build,
-            &self.piece(entrant, piece, Augment::default()),
-            files.input(),
-        );
-        task.images.validation = task.images.validation.min(RIVAL_VALIDATION_IMAGES);
-        // The statistics of its few batches would be worse than those that it has.
-        if let Some(Tuning::Steps(piece)) = &mut task.hyper.tuning {
-            piece.keeps_statistics = true;
-        }
-        self.train(vec![(at, task)]);
-        self.end_round()?;
-        let test = self
-            .rival()
-            .and_then(|rival| Some((rival.id, self.rival_test(rival)?)));
-        if let Some((rival, task)) = test
-            && self.want(None, task, Stage::Nets).outcome.is_some()
-        {
-            self.tested_rivals.push(rival);
-        }
-        self.end_round()
+    fn seconds_for_winner(&self, at: usize) -> f64 {
+        (self.purse.left() - self.seconds_for_chain(at) - self.seconds_for_tests()).max(0.0)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::findings::Findings;
 use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::task::{Storage, TaskId};
 use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,27 @@ pub struct Standings {
     pub missing_nets: Vec<String>,
     /// The augmentations that were tested and left out, because they cost accuracy: `horizontal_flip`, `vertical_flip`, `rotation`.
     pub harmful: Vec<String>,
+    /// The winner on its own format, and then the links of its chain in the order of their trainings. Empty until the first have ended.
+    pub chain: Vec<Link>,
+    /// The number of validation images on which those were scored.
+    pub choosing_images: u32,
+    /// The most accuracy that a link may lose, and the most bytes that it may take.
+    pub lose: f64,
+    pub bytes_max: Option<f64>,
+}
+
+/// The winner after a short training on a smaller storage.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Link {
+    pub name: Storage,
+    pub task: TaskId,
+    /// Per image in a dataset.
+    pub bytes: f64,
+    pub accuracy: f64,
+    /// An estimate of the accuracy that it loses against the winner, 0 to 1.
+    pub loss: f64,
+    /// Only the best format, and the best files of each type, have one. The lowest is 1.
+    pub rank: Option<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use super::settings::Tournament;
 use crate::budget::CutScope;
 use crate::build::{Amendment, Build};
 use crate::confirm::Confirm;
-use crate::confirm::result::{Confirmation, Winner};
+use crate::confirm::result::{Confirmation, Contender, Winner};
 use crate::methods::joint::FinalTest;
 use crate::methods::joint::method::refuse_without_budget;
 use crate::plan::confirm::Confirming;
@@ -16,7 +16,7 @@ use crate::plan::prices::{TASK_SECONDS, decoding};
 use crate::plan::work::FORWARD_SHARE;
 use crate::plan::{Prices, profile};
 use imgcalc_shared::field::FieldError;
-use imgcalc_shared::format::Format;
+use imgcalc_shared::format::{Family, Format};
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::TrainTask;
 use imgcalc_shared::training::Tuning;
@@ -94,7 +94,7 @@ impl Method for Tournament {
     }
 }
 
-/// The format is the answer, unless only the files keep the limit, or the validation images prefer a reference that keeps it.
+/// The answer is the chain's best finalist that keeps the limit, unless the validation images prefer a reference that keeps it.
 fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
     let Some((joint, best)) = found.joint.as_ref().zip(draft.findings.best_so_far.as_ref()) else {
         return;
@@ -103,18 +103,24 @@ fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
     let is_reference_better = test.reference_us <= best.time_us_max
         && joint.admits(found.reference.speed.time_us)
         && reference.is_some_and(|trained| trained.accuracy > best.accuracy);
-    let are_files_faster = !joint.admits(found.format.speed.time_us)
-        && found
-            .rival
-            .as_ref()
-            .is_some_and(|rival| joint.admits(rival.speed.time_us));
+    let links = joint.tournament.iter().flat_map(|standings| &standings.chain);
+    let order = |finalist: &&Contender| {
+        let link = links.clone().find(|link| link.task == finalist.task);
+        (
+            !joint.admits(finalist.speed.time_us),
+            link.and_then(|link| link.rank),
+        )
+    };
+    let first = found.finalists.iter().min_by_key(order);
+    let files = first.filter(|first| first.name.format().is_none()).cloned();
     found.epochs = joint.images_seen.div_ceil(draft.build.images.train.into()) as u32;
     found.train_images = draft.build.images.train;
     found.tuning_images = draft.build.images.train;
     found.best_guess = None;
     found.winner = if is_reference_better {
         Winner::Reference
-    } else if are_files_faster {
+    } else if files.is_some() {
+        found.rival = files;
         Winner::Rival
     } else {
         Winner::Format
@@ -122,13 +128,26 @@ fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
 }
 
 impl Candidates for Tournament {
-    /// It also uses the keeps between those of the space.
+    /// It also uses the picture sizes between those of the space, and its chain has smaller blocks and any quantisation.
     fn can_have(&self, build: &Build, format: Format) -> Option<bool> {
         let (feasible, _) = build.space.split(build.size);
-        let is_prefix = feasible
-            .iter()
-            .any(|larger| larger.prefix(format.keep()) == Some(format));
-        let is_between = is_prefix && feasible.iter().any(|smaller| smaller.keep() <= format.keep());
+        let has_family = |other: &&Format| {
+            let family = other.family();
+            let block = if family.block == 2 * format.block() {
+                format.block()
+            } else {
+                family.block
+            };
+            Family { block, ..family } == format.family()
+        };
+        let areas = || {
+            feasible
+                .iter()
+                .filter(has_family)
+                .map(|other| other.area_share(build.size))
+        };
+        let area = format.area_share(build.size);
+        let is_between = areas().any(|other| other <= area) && areas().any(|other| other >= area);
         (is_between && build.net_takes(format)).then_some(true)
     }
 }

@@ -1,13 +1,14 @@
 //! The tournament: the most accurate net and picture size within an inference time, for a budget.
 //!
 //! ```text
-//! timings ─▶ first answer ─▶ frozen nets with fitted heads ─▶ rungs ─▶ checks and reference ─▶ the winner's training ─▶ test
+//! timings ─▶ first answer ─▶ frozen nets with fitted heads ─▶ rungs ─▶ checks and reference ─▶ the winner's training ─▶ chain ─▶ test
 //!            └ from here on, the build has a best net so far
 //! ```
 //!
 //! It proceeds in rounds. The tasks of a round are sized from what the rounds before it have really taken, so a slow worker or a lost
 //! attempt shortens the later trainings, and no result changes a task that was planned.
 
+mod chain;
 mod entrant;
 #[cfg(test)]
 pub(super) mod examples;
@@ -34,8 +35,8 @@ use crate::confirm::Confirm;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
 use crate::search::JointSearch;
+use chain::Chain;
 use entrant::{Entrant, Training};
-use imgcalc_shared::format::Format;
 use imgcalc_shared::task::TaskId;
 use imgcalc_shared::training::Augment;
 use purse::Purse;
@@ -63,9 +64,13 @@ struct TournamentPlanner<'d, 'a> {
     harmful: Vec<String>,
     /// `None` until the reference has been timed.
     test: Option<Test>,
-    /// The format whose test columns and bytes are at hand.
-    prepared: Option<Format>,
-    /// The trainings for JPEG files that have been tested.
+    /// What the latest timing of a winner beside the reference has taken.
+    check_seconds: f64,
+    /// The number of validation images that the winner is not trained on, once its training has begun.
+    choosing_images: Option<u32>,
+    /// The latest one.
+    chain: Option<Chain>,
+    /// The trainings for ordinary files that have been tested.
     tested_rivals: Vec<TaskId>,
     /// What it expects to spend from the start of the present round.
     seconds_ahead: f64,
@@ -90,7 +95,9 @@ fn plan<'a>(draft: &mut Draft<'a>, tournament: &'a Tournament, joint: JointSearc
         mirroring: None,
         harmful: Vec::new(),
         test: None,
-        prepared: None,
+        check_seconds: 0.0,
+        choosing_images: None,
+        chain: None,
         tested_rivals: Vec::new(),
     };
     let halt = planner.run().err();
@@ -111,6 +118,8 @@ impl TournamentPlanner<'_, '_> {
             let winner = self.choose_winner()?;
             while self.purse.granted() < NEW_DIVISION_FACTOR * granted || self.purse.granted() == granted {
                 self.train_winner(winner)?;
+                self.run_chain()?;
+                self.test_rivals()?;
                 if !self.purse.take_raise() {
                     return Ok(());
                 }

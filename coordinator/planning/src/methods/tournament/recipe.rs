@@ -169,13 +169,7 @@ impl TournamentPlanner<'_, '_> {
             keeps_statistics: entrant.style != Style::Thorough,
             validation_images: piece.validation_images,
         });
-        // With the validation images, fewer training images would tilt the mixture.
-        let train = if piece.validation_images > 0 {
-            u32::MAX
-        } else {
-            steps.saturating_mul(batch)
-        };
-        let mut task = self.tuning(entrant, piece.from, tuning, train);
+        let mut task = self.tuning(entrant, piece.from, tuning, steps.saturating_mul(batch));
         let hyper = &mut task.hyper;
         hyper.batch_size = batch;
         // Another order of the images.

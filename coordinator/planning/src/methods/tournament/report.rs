@@ -1,7 +1,7 @@
 //! What the tournament tells the rest of the plan: its best net so far, its standings, and the finalists for the test.
 
 use super::TournamentPlanner;
-use super::entrant::{Entrant, Training};
+use super::entrant::{Entrant, Role, Training};
 use super::findings::{Standing, Standings};
 use super::recipe::Style;
 use crate::build::Build;
@@ -71,23 +71,27 @@ impl TournamentPlanner<'_, '_> {
             return self.seconds_ahead;
         };
         let of_winner = self.images_max() * self.entrants[best.entrant].pace.step;
-        self.seconds_ahead
-            .min((1.0 + RUNGS_SHARE) * of_winner + self.seconds_for_tests())
+        self.seconds_ahead.min(
+            (1.0 + RUNGS_SHARE) * of_winner + self.seconds_for_chain(best.entrant) + self.seconds_for_tests(),
+        )
     }
 
     fn best_so_far(&self) -> Option<BestSoFar> {
         let build = self.draft.build;
         let (best, accuracy) = self.best()?;
         let format = best.task.input.stored_format()?;
-        let trained = self.draft.results.trained(&best.id)?;
-        let images = best.task.images.validation;
+        let (winner, _) = self.winner()?;
+        let trained = self.draft.results.trained(&winner.id)?;
+        let images = winner.task.images.validation;
         Some(BestSoFar {
             name: Storage::Format(format),
             size: size(build, format),
             net: best.task.net.clone(),
             task: best.id,
             accuracy,
-            has_seen_validation: best.has_seen_validation(),
+            was_trained_further: best.role == Role::Link
+                || best.has_seen_validation()
+                || best.accuracy != accuracy,
             measure: build.measure_words(build.scratch.measure).into(),
             images,
             guessing: trained.guessing,
@@ -142,6 +146,10 @@ impl TournamentPlanner<'_, '_> {
                 .map(|net| net.title().into())
                 .collect(),
             harmful: self.harmful.clone(),
+            chain: self.chain().map_or(Vec::new(), |chain| chain.links.clone()),
+            choosing_images: self.choosing_images.unwrap_or(0),
+            lose: self.limits().lose,
+            bytes_max: self.limits().bytes,
         }
     }
 
@@ -172,7 +180,8 @@ impl TournamentPlanner<'_, '_> {
             },
             finalists: std::iter::once(best)
                 .chain(
-                    self.rival()
+                    self.rivals()
+                        .into_iter()
                         .filter(|rival| self.tested_rivals.contains(&rival.id)),
                 )
                 .map(finalist)

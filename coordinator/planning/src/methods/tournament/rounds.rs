@@ -1,7 +1,7 @@
 //! Rounds: tasks that run side by side, and that all end before the next ones are sized.
 
 use super::TournamentPlanner;
-use super::entrant::Training;
+use super::entrant::{HARM, Role, Training};
 use crate::plan::Stage;
 use crate::plan::draft::WantedTask;
 use imgcalc_shared::dataset::Subset;
@@ -92,8 +92,16 @@ impl<'a> TournamentPlanner<'_, 'a> {
         Err(())
     }
 
-    /// Adds trainings of entrants to the round, and records those that have succeeded. Returns their results.
     pub(super) fn train(&mut self, tasks: Vec<(usize, TrainTask)>) -> Vec<Option<&'a Outcome>> {
+        self.train_as(Role::Contest, tasks)
+    }
+
+    /// Adds trainings of entrants to the round, and records those that have succeeded. Returns their results.
+    pub(super) fn train_as(
+        &mut self,
+        role: Role,
+        tasks: Vec<(usize, TrainTask)>,
+    ) -> Vec<Option<&'a Outcome>> {
         let Ok(columns) = self.columns_for(&Vec::from_iter(tasks.iter().map(|(_, task)| task))) else {
             return vec![None; tasks.len()];
         };
@@ -110,6 +118,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
                 .ended(&wanted.id)
                 .and_then(|ended| ended.took.as_ref());
             let training = Training {
+                role,
                 entrant: at,
                 id: wanted.id,
                 accuracy: trained.accuracy,
@@ -134,24 +143,51 @@ impl<'a> TournamentPlanner<'_, 'a> {
             .max(1.0)
     }
 
-    /// The best net on a format so far, with the validation accuracy that vouches for it.
-    ///
-    /// A net that was trained on the validation images takes the lead if it is at least as accurate on them, but that accuracy says
-    /// nothing more. It keeps the figure of the net before it.
+    /// The best net so far, on the format that its chain has chosen, with the validation accuracy that vouches for it.
     pub(super) fn best(&self) -> Option<(&Training, f64)> {
-        let on_formats = || {
+        let (winner, accuracy) = self.winner()?;
+        let link = self
+            .chain()
+            .and_then(|chain| chain.chosen().find(|link| link.name.format().is_some()));
+        Some((
+            link.and_then(|link| self.training(link.task)).unwrap_or(winner),
+            accuracy,
+        ))
+    }
+
+    pub(super) fn training(&self, id: TaskId) -> Option<&Training> {
+        self.trainings.iter().find(|training| training.id == id)
+    }
+
+    /// The same before the chain.
+    ///
+    /// The winner's long training takes the lead at its end unless it has done harm, because the best of many short ones has had luck.
+    /// It keeps the figure of the net before it if its own is lower, or is of images that it has seen.
+    pub(super) fn winner(&self) -> Option<(&Training, f64)> {
+        let candidates = || {
             self.trainings
                 .iter()
-                .filter(|training| training.task.input.stored_format().is_some())
+                .filter(|training| training.role != Role::Link)
         };
         let keeps_limit =
             |training: &&Training| !self.entrants[training.entrant].is_too_slow_on(training.task.input);
-        let has_fast_one = on_formats().any(|training| keeps_limit(&training));
-        let eligible = on_formats().filter(|training| keeps_limit(training) || !has_fast_one);
-        eligible.fold(None, |best, training| match best {
-            Some((_, accuracy)) if training.accuracy < accuracy => best,
-            Some((_, accuracy)) if training.has_seen_validation() => Some((training, accuracy)),
-            _ => Some((training, training.accuracy)),
+        let has_fast_one = candidates().any(|training| keeps_limit(&training));
+        let eligible = candidates().filter(|training| keeps_limit(training) || !has_fast_one);
+        eligible.fold(None, |best, training| {
+            let Some((_, accuracy)) = best else {
+                return Some((training, training.accuracy));
+            };
+            let slack = HARM * f64::from(training.role == Role::Final && training.is_annealed());
+            let own = if training.has_seen_validation() {
+                0.0
+            } else {
+                training.accuracy
+            };
+            if training.accuracy < accuracy - slack {
+                best
+            } else {
+                Some((training, own.max(accuracy)))
+            }
         })
     }
 }

@@ -6,8 +6,8 @@ use super::field::Origin;
 use super::recipe::Style;
 use super::rounds::Halt;
 
-/// The share of the budget that is kept for the winner's last rung and for its training after that.
-pub(super) const WINNER_SHARE: f64 = 0.62;
+/// The share of the budget that is kept for the winner's last rung, for its training after that, and for its chain.
+pub(super) const WINNER_SHARE: f64 = 0.66;
 /// The first rung has as many entrants as can each take this many steps, or see all images this many times. Fewer would show nothing.
 const RUNG_STEPS: f64 = 80.0;
 const RUNG_EPOCHS: f64 = 2.0;

@@ -23,7 +23,7 @@ pub struct Tournament {
     pub missing: Vec<WholeNet>,
     /// Whether the spec's net starts from weights that have learned something.
     pub is_net_pretrained: bool,
-    /// The validation images that the winner is trained on at the end. It leaves out those that stand in for test images.
+    /// The validation images that the winner is trained on, or that its chain is scored on. It leaves out those that stand in for test images.
     pub validation_images: u32,
 }
 
@@ -71,10 +71,25 @@ pub(crate) fn resolve(
         && nets.is_some_and(|search| search.algorithm == NetAlgorithm::Random {})
         && spec.search.hyper.as_ref().is_none_or(has_usual_trials)
         && matches!(build.scratch.representation, Representation::Picture(_));
+    let needs = "That needs search.joint.time, pictures as the input, and a random search over nets; and it runs neither the \
+                 embedding nor a [search.hyper] of your own";
+    let joint = build.joint.unwrap_or_default();
+    for (field, value) in [
+        ("search.joint.lose", joint.lose),
+        ("search.joint.bytes", joint.bytes),
+    ] {
+        if let Some(value) = value {
+            ensure(
+                is_suited,
+                field,
+                value,
+                format!("only a tournament ends with a chain. {needs}"),
+            )?;
+        }
+    }
     let mut named = spec.search.shelf.clone();
     if let Some(named) = &mut named {
-        let allowed = "only a tournament has a shelf. That needs search.joint.time, pictures as the input, and a random search over \
-                       nets; and it runs neither the embedding nor a [search.hyper] of your own";
+        let allowed = format!("only a tournament has a shelf. {needs}");
         ensure(is_suited, "search.shelf", "[…]", allowed)?;
         let names = WholeNet::SHELF.map(|net| net.net().name()).join(", ");
         for net in named.iter() {

@@ -191,12 +191,22 @@ impl<'a> TournamentPlanner<'_, 'a> {
         now: &'a str,
         tasks: impl Fn(&str) -> Vec<Task>,
     ) -> Result<Vec<Option<&'a FinalistTimes>>, Halt> {
+        let times = self.want_times(now, tasks);
+        self.end_round().map(|()| times)
+    }
+
+    /// Adds timings on one hardware class to the round.
+    pub(super) fn want_times(
+        &mut self,
+        now: &'a str,
+        tasks: impl Fn(&str) -> Vec<Task>,
+    ) -> Vec<Option<&'a FinalistTimes>> {
         let class = self.draft.class_for(now, &tasks);
         let mut times = Vec::new();
         for task in tasks(class) {
             times.push(finalist_times(self.want(None, task, Stage::Nets).outcome));
         }
-        self.end_round().map(|()| times)
+        times
     }
 
     /// Times the spec's net on the user's files and on the smallest format. The limit may refer to either.

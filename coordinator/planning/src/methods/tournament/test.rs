@@ -2,24 +2,21 @@
 
 use super::TournamentPlanner;
 use super::entrant::Training;
-use crate::build::Build;
+use super::findings::Link;
+use super::rounds::Halt;
 use crate::confirm::Confirm;
-use crate::methods::joint::timing::shrunk_jpeg;
 use crate::plan::confirm::Confirming;
 use crate::plan::pending::Pending;
 use crate::plan::prices::{coding, encoding};
 use crate::plan::{Stage, training_of_spec};
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{ColumnsTask, EvaluateTask, Start, Storage, Task, TaskId, TrainTask};
+use imgcalc_shared::task::{Codec, EvaluateTask, Storage, Task, TaskId, TrainTask};
 use imgcalc_shared::training::{Hyper, Tuning, TuningSteps};
 
 /// The shares of the budget for the reference: for the spec's whole training if that is enough, or else for a short one; and for its test.
 const WHOLE_REFERENCE_SHARE: f64 = 0.05;
 const REFERENCE_SHARE: f64 = 0.02;
 const TEST_SHARE: f64 = 0.035;
-/// The share for the winner's short training on JPEG files.
-pub(super) const RIVAL_SHARE: f64 = 0.01;
 /// The share that one pass of an entrant over the validation images may take.
 const VALIDATION_SHARE: f64 = 0.006;
 /// Whatever they cost, so many images choose, test, and train the reference.
@@ -128,46 +125,44 @@ impl TournamentPlanner<'_, '_> {
         Some(training.id)
     }
 
-    /// Adds what the test of a winner on this format needs before its net: its columns, and the bytes of the finalists.
-    pub(super) fn prepare_test(&mut self, format: Format) {
-        let build = self.draft.build;
-        let Some(request) = self.test.as_ref().map(|test| test.request.clone()) else {
-            return;
-        };
-        let columns = ColumnsTask {
-            dataset: build.dataset,
-            formats: vec![format],
-            images: request.images,
-            row_groups: None,
-        };
-        self.want(None, Task::Columns(columns), Stage::Columns);
-        let counted = Confirming::new(self.draft, &request).counted(&storages(build, format));
-        self.round.is_open |= matches!(counted, Err(Pending::Waits));
-        self.prepared = Some(format);
+    /// The nets for ordinary files that the chain has chosen, the best first. WebP and AVIF count only if they beat JPEG.
+    pub(super) fn rivals(&self) -> Vec<&Training> {
+        let chosen = self.chain().into_iter().flat_map(|chain| chain.chosen());
+        let mut files = Vec::from_iter(chosen.filter(|link| link.name.format().is_none()));
+        let is_jpeg = |link: &&Link| link.name.input().codec().is_some_and(Codec::is_fast);
+        let best = files.first().map(|link| link.task);
+        files.retain(|link| is_jpeg(link) || Some(link.task) == best);
+        files
+            .into_iter()
+            .filter_map(|link| self.training(link.task))
+            .collect()
     }
 
-    /// The test of a net for JPEG files, as the confirmation plans it.
-    pub(super) fn rival_test(&self, rival: &Training) -> Option<Task> {
+    /// Tests those as the confirmation would, but in a round of their own, which the budget may cut off.
+    pub(super) fn test_rivals(&mut self) -> Result<(), Halt> {
         let build = self.draft.build;
-        Some(Task::Evaluate(EvaluateTask {
+        let images = self.test.as_ref().ok_or(Halt::Refused)?.request.images;
+        let test = |rival: &Training| EvaluateTask {
             dataset: build.dataset,
-            images: self.test.as_ref()?.request.images,
+            images,
             input: rival.task.input,
             net: rival.task.net.clone(),
             weights: rival.id,
             threads: build.threads,
             names: false,
             groups: None,
-        }))
-    }
-
-    /// The net for JPEG files that belongs to the best one.
-    pub(super) fn rival(&self) -> Option<&Training> {
-        let start = Start::Weights(self.best()?.0.id);
-        let is_rival = |training: &&Training| {
-            training.task.input.stored_format().is_none() && training.task.start == start
         };
-        self.trainings.iter().find(is_rival)
+        for task in Vec::from_iter(self.rivals().into_iter().map(test)) {
+            let rival = task.weights;
+            if self
+                .want(None, Task::Evaluate(task), Stage::Nets)
+                .outcome
+                .is_some()
+            {
+                self.tested_rivals.push(rival);
+            }
+        }
+        self.end_round()
     }
 
     /// What the test of the best net alone would still take.
@@ -178,14 +173,12 @@ impl TournamentPlanner<'_, '_> {
         };
         let images = test.request.images.total();
         let reference = self.timings.reference_pace;
-        // Even the winner is timed again if its net for JPEG files is left out.
-        let mut fixed = TIMING_SECONDS;
+        let columns = f64::from(images) * encoding(build, best.task.input.area_share(build.size));
+        // The last timing has three rows, and the check had two.
+        let timing = TIMING_SECONDS.max(1.5 * self.check_seconds);
+        let mut fixed = timing + BYTES_SECONDS + columns;
         if !test.is_prepared {
             fixed += reference.seconds(&test.reference) + reference.running(images);
-        }
-        if self.prepared != best.task.input.stored_format() {
-            fixed +=
-                BYTES_SECONDS + f64::from(images) * encoding(build, best.task.input.area_share(build.size));
         }
         self.entrants[best.entrant].pace.running(images) + self.slowness() * fixed
     }
@@ -198,20 +191,7 @@ impl TournamentPlanner<'_, '_> {
         };
         let images = test.request.images.total();
         let pace = self.entrants[best.entrant].pace;
-        let training =
-            (RIVAL_SHARE * self.purse.granted()).min(2.0 * f64::from(build.images.train) * pace.step);
         let files = f64::from(images) * coding(build, best.task.input.area_share(build.size));
-        // The test then needs no new timing.
-        let saved = f64::from(self.prepared.is_some()) * TIMING_SECONDS;
-        self.seconds_for_last_test() - saved + training + pace.running(images) + files
+        self.seconds_for_last_test() + pace.running(images) + files
     }
-}
-
-/// What a winner on this format is compared with: the reference comes first, and JPEG files of its size last.
-pub(super) fn storages(build: &Build, format: Format) -> [Storage; 3] {
-    [
-        Storage::Files(build.reference()),
-        Storage::Format(format),
-        Storage::Files(shrunk_jpeg(build, format)),
-    ]
 }

@@ -9,7 +9,7 @@ use imgcalc_shared::dataset::{Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::WeightsFacts;
 use imgcalc_shared::profile::InferenceTime;
-use imgcalc_shared::task::{Files, Input, Outcome, Storage, Task, TrainTask};
+use imgcalc_shared::task::{Files, Input, Outcome, Storage, TableTask, Task, TrainTask};
 use imgcalc_shared::training::{Net, Normalisation, Representation, Tuning, WholeNet};
 
 pub const QUARTER: &str = "net.name = 'resnet18'\nsearch.joint.time = '0.25x jpeg'";
@@ -88,6 +88,17 @@ pub fn run(build: &Build, task: &Task, slowness: f64) -> (Outcome, f64) {
         (Task::Evaluate(task), _) => {
             seconds += f64::from(task.images.total()) * forward(&task.net, task.input)
         }
+        (Task::Score(task), Outcome::Margins { scores, .. }) => {
+            seconds += f64::from(task.shared.images.validation) * forward(&task.shared.net, task.input);
+            let (bytes, loss) = bytes_and_loss(task.input);
+            scores.bytes = bytes;
+            scores.confidence = 0.9 - loss;
+        }
+        (Task::Table(task), _) => {
+            seconds += 5.0
+                * f64::from(TableTask::SENSITIVITY_IMAGES)
+                * forward(&task.shared.net, Input::Format(task.format))
+        }
         (Task::Train(train), Outcome::Train(trained)) => {
             let forward = forward(&train.net, train.input);
             let takes_steps = !matches!(train.hyper.tuning, Some(Tuning::Head | Tuning::Mirrors));
@@ -116,6 +127,22 @@ pub fn run(build: &Build, task: &Task, slowness: f64) -> (Outcome, f64) {
         _ => {}
     }
     (made_up, slowness * seconds)
+}
+
+/// What an image takes, and what a net loses on it. At an equal loss, files take twice the bytes of a format.
+pub fn bytes_and_loss(input: Input) -> (f64, f64) {
+    let (factor, bytes) = match input {
+        Input::Format(format) => (f64::from(format.quant().factors[0]), 30_000.0),
+        Input::Encoded(encoding) => (
+            1_000.0 / f64::from(encoding.codec.quality().unwrap_or(100).max(1)) - 8.0,
+            60_000.0,
+        ),
+        Input::Pixels => (1.0, 150_000.0),
+    };
+    (
+        bytes / factor.powf(0.8),
+        (0.003 * (factor / 24.0).powf(1.6)).min(0.8),
+    )
 }
 
 fn accuracy(task: &TrainTask, forward_seconds: f64, id: Digest) -> f64 {

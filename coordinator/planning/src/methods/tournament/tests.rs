@@ -1,5 +1,7 @@
 //! Tournaments on one made-up worker, in virtual time and under the rulings of their budgets.
 
+mod chain;
+
 use super::testing::{DETECTOR, QUARTER, build, inference_time, run};
 use crate::budget::{CutScope, Limit, Spending};
 use crate::build::{Amendment, Build, TimedOn};
@@ -136,10 +138,17 @@ fn trainings(plan: &Plan) -> impl Iterator<Item = (TaskId, &TrainTask)> {
     })
 }
 
-/// The trainings that have led to the best net, the last one first.
+/// The trainings that have led to the winner before its chain, the last one first.
 fn lineage(plan: &Plan) -> Vec<(TaskId, &TrainTask)> {
     let all = BTreeMap::from_iter(trainings(plan));
-    let best = plan.findings.best_so_far.as_ref().unwrap().task;
+    let winner = plan
+        .findings
+        .standings()
+        .unwrap()
+        .chain
+        .first()
+        .map(|link| link.task);
+    let best = winner.unwrap_or(plan.findings.best_so_far.as_ref().unwrap().task);
     let ids = std::iter::successors(Some(best), |id| all[id].start.parent());
     ids.map(|id| (id, all[&id])).collect()
 }
@@ -222,7 +231,7 @@ fn the_answer_comes_early_and_the_winner_gets_most_of_the_budget() {
 
         let standings = plan.findings.standings().unwrap();
         assert!(
-            standings.entrants[0].seconds >= 0.6 * budget,
+            standings.entrants[0].seconds >= 0.5 * budget,
             "{} s",
             standings.entrants[0].seconds
         );
@@ -230,7 +239,10 @@ fn the_answer_comes_early_and_the_winner_gets_most_of_the_budget() {
         let lineage = lineage(&plan);
         let (_, last) = lineage[0];
         let piece = last.hyper.tuning_steps().unwrap();
-        assert_eq!((piece.rate_shares[1], piece.validation_images), (0.0, 1_500));
+        assert_eq!(
+            (piece.rate_shares[1], piece.validation_images),
+            (0.0, 1_500 - standings.choosing_images)
+        );
         assert_eq!(lineage.last().unwrap().1.hyper.tuning, Some(Tuning::Head));
 
         let is_of_reference = |planned: &&Planned| match &planned.task {
@@ -240,7 +252,6 @@ fn the_answer_comes_early_and_the_winner_gets_most_of_the_budget() {
         };
         let reference = plan.tasks.iter().filter(is_of_reference);
         assert!(run.seconds_of(reference.map(|planned| planned.id)) < 0.1 * budget);
-        assert!(run.seconds_of(found.rival.iter().map(|rival| rival.task)) < 0.02 * budget);
     }
 }
 
@@ -357,7 +368,7 @@ fn a_small_raise_trains_the_winner_further_and_a_large_one_starts_another_tourna
     run.change = never_diverging;
     let first = run.finish();
     let count = |plan: &Plan| plan.findings.standings().unwrap().entrants.len();
-    let winner = first.findings.best_so_far.as_ref().unwrap().task;
+    let (winner, _) = lineage(&first)[0];
 
     run.raise(800.0);
     let second = run.finish();
@@ -396,15 +407,9 @@ fn a_budget_without_any_answer_is_refused_with_one_that_gives_an_answer() {
 fn only_harmless_mirrors_are_trained_on() {
     let augment = |run: &mut Run| {
         let plan = run.finish();
-        let rungs = trainings(&plan).filter(|(_, task)| {
-            task.hyper
-                .tuning_steps()
-                .is_some_and(|piece| piece.validation_images == 0)
-        });
+        let mut rungs = trainings(&plan).take_while(|(_, task)| task.hyper.tuning != Some(Tuning::Mirrors));
         assert!(
-            rungs
-                .filter(|(_, task)| task.net != run.build.net)
-                .all(|(_, task)| task.hyper.augment.horizontal_flip == 0.0)
+            rungs.all(|(_, task)| task.net == run.build.net || task.hyper.augment.horizontal_flip == 0.0)
         );
         let augment = lineage(&plan)[0].1.hyper.augment;
         assert!(augment.crop > 0.0);
@@ -471,7 +476,7 @@ fn detectors_compete_with_several_backbones_and_sizes() {
         entrants.len() >= 3 && entrants.iter().all(|one| one.net.detector().is_some()),
         "{entrants:#?}"
     );
-    assert!(entrants[0].seconds >= 0.6 * 3_000.0 && plan.findings.confirmation.is_some());
+    assert!(entrants[0].seconds >= 0.5 * 3_000.0 && plan.findings.confirmation.is_some());
     assert!(
         trainings(&plan)
             .all(|(_, task)| task.hyper.augment.crop == 0.0 && task.hyper.tuning != Some(Tuning::Head))

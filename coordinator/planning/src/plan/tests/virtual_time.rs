@@ -145,7 +145,11 @@ impl Run {
         assert_eq!(answer.missing, [""; 0]);
         assert!(plan.tasks.iter().all(Planned::has_ended));
         if self.build.confirm.is_some() {
-            assert!(answer.confirmation.is_some() || answer.faster.is_some());
+            assert!(
+                answer.confirmation.is_some() || answer.faster.is_some(),
+                "{:?}",
+                self.build.amendments
+            );
         } else {
             assert!(!answer.chain.is_empty() || answer.embedding.is_some());
         }

@@ -30,12 +30,7 @@ impl Footer {
         if let Some(coded) = self.coded_images(prefix, keep, quant)? {
             buffers.gathered.resize(self.layout.values(keep), 0);
             for image in images {
-                coded.values(
-                    prefix,
-                    image as usize,
-                    &mut buffers.gathered,
-                    &mut buffers.contexts,
-                )?;
+                coded.values(prefix, image as usize, &mut buffers.gathered, &mut buffers.image)?;
                 visit(&self.layout.split(&buffers.gathered, keep));
             }
             return Ok(());

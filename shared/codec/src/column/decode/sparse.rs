@@ -1,9 +1,9 @@
 //! Decodes a prefix to the entries of each image. Few zeros reach memory, and most are never written at all.
 
+use super::super::coded::ImageBuffers;
 use super::super::{ColumnError, Footer};
 use super::VerifiedChunk;
 use crate::coding::{CodingError, Lists, NonzeroBuffers, PIECE_VALUES, RunDecoder, Workspace};
-use crate::contexts::Decoder;
 use crate::sparse::{Entries, Packing};
 use crate::{Layout, Quantiser};
 use imgcalc_shared::format::Quantisation;
@@ -21,8 +21,8 @@ pub struct SparseDecoding {
     lists: Lists,
     nonzero: NonzeroBuffers,
     workspace: Workspace,
-    pub(in crate::column) contexts: Decoder,
-    pub(in crate::column) piece: Vec<i16>,
+    pub(in crate::column) image: ImageBuffers,
+    piece: Vec<i16>,
     found: Vec<u32>,
 }
 

@@ -311,6 +311,15 @@ impl Feeder<'_> {
             files.root.store().is_some() && self.pipeline.needs_files() && self.images.iter().any(is_unread)
                 || drawn.index.is_some() && run.base.folder().is_none();
         let mut parts = Vec::new();
+        // Images from columns need no reader.
+        if self.images.iter().all(|image| image.values.is_some()) {
+            let (reply, part) = crossbeam_channel::bounded(1);
+            self.pipeline.read(Read {
+                images: std::mem::take(&mut self.images),
+                reply,
+            });
+            parts.push(part);
+        }
         let mut images = std::mem::take(&mut self.images).into_iter();
         while images.len() > 0 {
             let (reply, part) = crossbeam_channel::bounded(1);

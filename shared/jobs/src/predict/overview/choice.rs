@@ -3,6 +3,7 @@
 use super::{Example, Group, Overview};
 use crate::predict::history::History;
 use crate::predict::row::{Row, RowKind};
+use crate::predict::view::TableRow;
 use crate::predict::{Cells, Counts, Dissent, Run};
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::model::Answer;
@@ -117,8 +118,9 @@ impl<'a> Choice<'a> {
     }
 
     pub(super) fn add(&mut self, row: Row) -> anyhow::Result<()> {
-        let cells = self.run.cells(row.clone())?;
-        self.counts.add(&cells);
+        let shown = self.run.table_row(row.clone())?;
+        self.counts.add(&shown);
+        let cells = shown.into_cells();
         if row.kind != RowKind::Answer {
             let is_named = self.errors.len() < ERRORS_MAX || self.errors.contains_key(&row.payload.json);
             let reason = if is_named {
@@ -183,7 +185,11 @@ impl<'a> Choice<'a> {
     fn example(&self, row: &Row, score: Option<f64>) -> Example {
         Example {
             // They have been read once before.
-            cells: self.run.cells(row.clone()).unwrap_or_default(),
+            cells: self
+                .run
+                .table_row(row.clone())
+                .map(TableRow::into_cells)
+                .unwrap_or_default(),
             score,
             picture: Err(String::new()),
             row: row.clone(),

@@ -79,6 +79,7 @@ impl Bench {
             limits: None,
             white: None,
             columns: None,
+            is_unlisted: false,
             labels: None,
             selection: None,
             extras: Default::default(),

@@ -2,10 +2,10 @@
 
 use crate::pass;
 use crate::pass::listing::Root;
-use crate::predict::cells::Cells;
 use crate::predict::coco::CocoLabels;
 use crate::predict::place::Place;
 use crate::predict::source::Source;
+use crate::predict::view::TableRow;
 use crate::predict::write::TableWriter;
 use imgcalc_data::{Base, local_files};
 use imgcalc_shared::digest::Digest;
@@ -26,13 +26,13 @@ struct Bench {
 }
 
 /// Each file shows a cat, a dog and an object without a name.
-fn rows<'a>(files: &'a [&str]) -> Box<dyn Iterator<Item = anyhow::Result<Cells>> + 'a> {
+fn rows<'a>(files: &'a [&str]) -> Box<dyn Iterator<Item = anyhow::Result<TableRow<'static>>> + 'a> {
     let objects =
         [("cat", 0), ("dog", 1), ("7", 7)].map(|(class, id)| json!({"class": class, "class_id": id}));
     Box::new(files.iter().map(move |file| {
-        Ok(serde_json::from_value(
+        Ok(TableRow::Cells(serde_json::from_value(
             json!({"file": file, "objects": objects, "width": 8, "height": 4}),
-        )?)
+        )?))
     }))
 }
 
@@ -240,7 +240,7 @@ fn a_released_table_is_replaced_unless_a_later_run_has_taken_it_over() {
     );
     assert_eq!(bench.text("t.jsonl"), "123456789");
     bench.write(0, &["a.jpg"]).unwrap();
-    let row: Cells = serde_json::from_str(&bench.text("t.jsonl")).unwrap();
+    let row: serde_json::Value = serde_json::from_str(&bench.text("t.jsonl")).unwrap();
     assert!(row["file"] == "a.jpg" && row["error"].is_null());
 }
 

@@ -1,7 +1,7 @@
 use super::package;
 use crate::predict::cells::{Shape, Type};
 use crate::predict::parquet::ParquetWriter;
-use crate::predict::view::{Finding, KeptAnswer, View};
+use crate::predict::view::{Finding, KeptAnswer, TableRow, View};
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::{ListAccessor, RowAccessor};
 
@@ -16,7 +16,7 @@ fn a_vector_reaches_a_parquet_file_bit_for_bit_with_and_without_its_digits() {
         let cells = View::new(&package(), false).binary(is_binary).cells(&kept);
         let columns = [("values".into(), Shape::List(Type::Real))];
         let mut file = Vec::new();
-        ParquetWriter::write(&mut file, &columns, &mut [cells].into_iter()).unwrap();
+        ParquetWriter::write(&mut file, &columns, &mut [cells.map(TableRow::Cells)].into_iter()).unwrap();
         let reader = SerializedFileReader::new(bytes::Bytes::from(file)).unwrap();
         let row = reader.get_row_iter(None).unwrap().next().unwrap().unwrap();
         let list = row.get_list(0).unwrap();

@@ -166,6 +166,23 @@ impl Answerer {
 
     /// Whether these columns hold the very values that its first steps get of the files. Says so if they do not.
     pub(super) fn takes(&mut self, columns: &Converted) -> bool {
+        match self.format_in(columns) {
+            Ok(format) => self.values = Some(format),
+            Err(why) => note!("warning: the files are read, and not the columns, because {why}"),
+        }
+        self.values.is_some()
+    }
+
+    /// `None` if it needs nothing but these columns.
+    pub(super) fn why_files_are_needed(&self, columns: &Converted) -> Option<String> {
+        let has_students = self.faster.is_some() || self.package.students.is_some();
+        let for_students =
+            has_students.then(|| "the model reads the images that students are unsure of".into());
+        for_students.or(self.format_in(columns).err())
+    }
+
+    /// What its first steps read of these columns, or why they cannot.
+    fn format_in(&self, columns: &Converted) -> Result<Format, String> {
         let package = &self.package;
         let (package, format, is_scaled) = match (&self.faster, &package.students) {
             (Some(faster), _) if faster.students.is_empty() => (package.clone(), None, false),
@@ -188,28 +205,18 @@ impl Answerer {
             }
             (None, None) => (package.clone(), None, false),
         };
-        let why = match format {
-            None => {
-                "this model reads only files; its students, from --faster or in a package, can read columns"
-                    .into()
-            }
-            Some(_) if !has_geometry(columns, &package) => {
-                "their pictures have another size, fit or number of channels than the model's".into()
-            }
-            Some(format) if !columns.format.serves(format) => {
-                format!("they hold {}, and {format} is needed", columns.format)
-            }
-            Some(_) if columns.is_scaled != is_scaled => {
-                "their JPEG files were decoded in another way".into()
-            }
-            Some(_) => String::new(),
-        };
-        if why.is_empty() {
-            self.values = format;
+        let format = format.ok_or(
+            "this model reads only files; its students, from --faster or in a package, can read columns",
+        )?;
+        if !has_geometry(columns, &package) {
+            Err("their pictures have another size, fit or number of channels than the model's".into())
+        } else if !columns.format.serves(format) {
+            Err(format!("they hold {}, and {format} is needed", columns.format))
+        } else if columns.is_scaled != is_scaled {
+            Err("their JPEG files were decoded in another way".into())
         } else {
-            note!("warning: the files are read, and not the columns, because {why}");
+            Ok(format)
         }
-        why.is_empty()
     }
 }
 

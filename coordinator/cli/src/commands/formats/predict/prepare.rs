@@ -21,6 +21,7 @@ use imgcalc_shared::model::Answer;
 use imgcalc_shared::task::{Failure, JobRun};
 use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU64;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -49,7 +50,17 @@ impl Prepared {
         signals: &Signals,
     ) -> anyhow::Result<(Prepared, Option<TableLock>)> {
         let (source_text, columns) = arguments.source()?;
-        let mut source = Source::open(&source_text, place)?;
+        ensure!(
+            columns.is_some() || !arguments.no_listing,
+            "--no-listing needs the result of `imgcalc convert`, as the source or as --columns"
+        );
+        let is_gone =
+            source_text.starts_with('/') && Path::new(&source_text).try_exists().is_ok_and(|exists| !exists);
+        let is_unlisted = columns.is_some() && (arguments.no_listing || is_gone);
+        let mut source = match columns.as_ref().filter(|_| is_unlisted) {
+            Some(columns) => Source::converted(&source_text, columns.url(), arguments.name.as_deref(), place),
+            None => Source::open(&source_text, place)?,
+        };
         let observer = StepObserver {
             display: Display::new(),
             signals,
@@ -82,6 +93,19 @@ impl Prepared {
         let started = Instant::now();
         let checked = Answerer::open(arguments, &base, images, columns.as_ref()).and_then(|answerer| {
             arguments.check_model(&answerer, place)?;
+            if let Some(columns) = columns.as_ref().filter(|_| is_unlisted) {
+                let why = answerer.why_files_are_needed(columns).or(arguments
+                    .extras
+                    .get()
+                    .exif
+                    .then(|| "they have no EXIF data".into()));
+                if let Some(why) = why {
+                    bail!(
+                        "the columns alone cannot be answered, because {why}; the files in {} are needed",
+                        printable(&source_text)
+                    );
+                }
+            }
             Ok((
                 arguments.coco_labels(&source, &answerer.package.classes, &base)?,
                 answerer,
@@ -107,6 +131,7 @@ impl Prepared {
             limits: limits.map(|limits| limits.digest()),
             white: arguments.white,
             columns: columns.map(|columns| (columns.url().into(), arguments.name.clone())),
+            is_unlisted,
             labels,
             selection: selection.store(&base)?,
             extras,

@@ -86,7 +86,7 @@ impl Args {
             "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\nmodel_title = {title}\n{store}\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{protection}{more}\n[workers]\ncount = {workers}\nthreads = {}\n",
             super::spec::HEAD,
             toml::Value::from(base.url()),
-            self.lose,
+            self.lose(),
             self.goal.goal().name(),
             self.site.threads().unwrap_or(cores.div_ceil(workers))
         );
@@ -115,8 +115,8 @@ impl Args {
         if seconds > PATIENCE {
             note!(
                 "if time is short, use a GPU with the extra `gpu`, or a lower --limit; proving {} % takes at least {:.0} images",
-                100.0 * self.lose,
-                4.0 / self.lose
+                100.0 * self.lose(),
+                4.0 / self.lose()
             );
         }
         save(data_dir, self.budget, &build.name, &text)

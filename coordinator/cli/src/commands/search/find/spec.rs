@@ -50,6 +50,16 @@ impl Recipe {
         if let Some(seed) = self.seed {
             preset = preset.replacen("[training]\n", &format!("[training]\nseed = {seed}\n"), 1);
         }
+        let joint = self.joint.unwrap_or_default();
+        for (field, value) in [("bytes", joint.bytes), ("lose", joint.lose)] {
+            if let Some(value) = value {
+                preset = preset.replacen(
+                    "[search.joint]\n",
+                    &format!("[search.joint]\n{field} = {value:?}\n"),
+                    1,
+                );
+            }
+        }
         let (method, mut tables) = if self.only_trains {
             ("chain", one_training(&preset, dataset.size))
         } else {

@@ -23,6 +23,9 @@ pub(super) struct TournamentArgs {
     /// They are mobilenet_v4_conv_small, mobilenetv3_small_100, mobilenetv3_large_100, efficientnet_b0, resnet18 and resnet50.
     #[arg(long, value_name = "NET,…", requires = "time", value_parser = parse_shelf)]
     pub(super) shelf: Option<Shelf>,
+    /// With --time, the most bytes for an image, such as 2kB. This comes before --lose.
+    #[arg(long, value_name = "SIZE", requires = "time", value_parser = imgcalc_client::units::parse_bytes)]
+    pub(super) bytes: Option<f64>,
     /// Seed for the first weights, the order of the images and their augmentation [default: 0].
     #[arg(long, value_name = "N", conflicts_with = "model")]
     pub(super) seed: Option<u32>,

@@ -11,7 +11,7 @@ pub(crate) struct BitWriter {
 impl BitWriter {
     /// `bits` must be below 2^`count`, and `count` at most 32.
     #[inline(always)]
-    pub(super) fn put(&mut self, bits: u32, count: u32) {
+    pub(crate) fn put(&mut self, bits: u32, count: u32) {
         self.pending |= u64::from(bits) << self.count;
         self.count += count;
         if self.count >= 32 {
@@ -35,16 +35,16 @@ impl BitWriter {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct BitReader<'a> {
+pub(crate) struct BitReader<'a> {
     /// The last seven are padding.
-    pub(super) bytes: &'a [u8],
-    pub(super) at: usize,
+    pub(crate) bytes: &'a [u8],
+    pub(crate) at: usize,
 }
 
 impl BitReader<'_> {
     /// The next 57 bits or more. Beyond the end they are zeros, so a caller checks its place only when it is done.
     #[inline(always)]
-    pub(super) fn peek(&self) -> u64 {
+    pub(crate) fn peek(&self) -> u64 {
         let Some(word) = self
             .bytes
             .get(self.at / 8..self.at / 8 + 8)
@@ -57,7 +57,7 @@ impl BitReader<'_> {
     }
 
     #[inline(always)]
-    pub(super) fn take(&mut self, count: u32) -> u32 {
+    pub(crate) fn take(&mut self, count: u32) -> u32 {
         let bits = self.peek() as u32 & ((1 << count) - 1);
         self.at += count as usize;
         bits
