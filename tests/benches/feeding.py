@@ -1,6 +1,7 @@
 """Measures the CPU time that it takes to feed a device: `imgcalc predict` with a simulated GPU that takes no time, and its peers.
 
-`files` is for photographs and a model of 224 pixels. `columns` is for a build that has trained a net on a format.
+`files` is for photographs and a model of 224 pixels. `columns` is for a folder of `two_budgets.py run`, after `equal_files.py`.
+`rows` shrinks photographs so far that hardly more than the bookkeeping of each row is left.
 It needs Linux, `make set-up-gpu-sim`, and the lists pytorch, loaders and daft of cluster/setup/python.sh in PYTHONPATH.
 """
 
@@ -9,6 +10,7 @@ import ctypes
 import dataclasses
 import io
 import itertools
+import json
 import os
 import statistics
 import subprocess
@@ -39,6 +41,9 @@ SIDE = 224
 #: The images of a peer's turn, and those whose pixels are compared.
 PEER_IMAGES = 500
 COMPARED = 200
+#: The images of a run that shows the time to start.
+FEW_IMAGES = 4096
+TINY_SIDE = 8
 #: mallopt's M_TRIM_THRESHOLD and M_MMAP_MAX. The peers keep freed memory, as our workers do.
 KEEP_MEMORY = {-1: 2**31 - 1, -4: 0}
 
@@ -88,14 +93,15 @@ def predict(given: argparse.Namespace, source: Path, options: list[Any], variabl
         return usage, pyarrow.parquet.read_table(out)
 
 
-def ours(given: argparse.Namespace, source: Path, options: list[Any]) -> Callable[[], float]:
+def ours(given: argparse.Namespace, source: Path, options: list[Any], images: int | None = None) -> Callable[[], float]:
     """The whole command counts, with its start and its table."""
+    count = images or given.images
 
     def turn() -> float:
         usage, table = predict(given, source, options, INSTANT_GPU)
-        if len(table) != given.images or usage.summary["from_columns"] != given.images * ("--columns" in options):
+        if len(table) != count or usage.summary["from_columns"] != count * source.name.startswith("columns"):
             raise SystemExit(f"other images were answered: {usage.summary}")
-        return float(usage.cpu_seconds / given.images)
+        return float(usage.cpu_seconds / count)
 
     return turn
 
@@ -124,7 +130,7 @@ def peer_row(name: str, peer: peers.Peer, job: Job, is_rival: bool) -> Row:
 
     if job.is_packed():
         turn()
-        return Row(name, turn)
+        return Row(name, turn, is_rival=is_rival)
     # This also warms it up. A batch may lie in a buffer that is used again.
     pixels = np.concatenate([batch.copy() for batch in peer(dataclasses.replace(job, files=job.files[:COMPARED]))])
     return Row(name, turn, pixels, is_rival)
@@ -151,35 +157,59 @@ def of_files(given: argparse.Namespace) -> tuple[str, list[Row]]:
 
 
 def of_columns(given: argparse.Namespace) -> tuple[str, list[Row]]:
-    everything = photographs(given.source)
+    answer = json.loads((given.source / "equal.json").read_text())
+    everything = photographs(Path(answer["source"]) / "test")
     files = everything[:: max(1, len(everything) // PEER_IMAGES)][:PEER_IMAGES]
-    job = Job(files, given.size)
-    source = repeated(files, given.scratch / "files", given.images)
-    columns = given.scratch / "columns"
-    package = given.scratch / "package.onnx"
-    if not package.exists():
-        for command in [["convert", source, "--like", given.like, "--as", given.format, "--out", columns], ["deploy", given.like, "--format", given.format, "--out", package]]:
-            subprocess.run([given.programs / "imgcalc", *command], check=True, env=environment({"IMGCALC_DATA_DIR": str(given.data_dir)}))
-    shards = packed(files, given.scratch / "shards", given.side, given.images)
-    shrunk = Job([min(shards.iterdir())], given.side)
+    job = Job(files, answer["size"])
+    counts = [given.images, FEW_IMAGES]
+    sources = [repeated(files, given.scratch / f"files-{count}", count) for count in counts]
+    columns = [given.scratch / f"columns-{count}" for count in counts]
+    for source, out in zip(sources, columns, strict=True):
+        if not out.exists():
+            command = [given.programs / "imgcalc", "convert", source, "--like=images", "--as", answer["format"], "--out", out]
+            subprocess.run(command, check=True, env=environment({"IMGCALC_DATA_DIR": str(given.source)}))
+    jpeg = min((own for kind, own in answer["kinds"].items() if kind.startswith("jpeg")), key=lambda own: own["bytes"])
+    # Files that share their Huffman tables are larger, but faster to decode.
+    shards = [packed(files, given.scratch / f"shards-{count}", answer["side"], count, jpeg["pillow"] | {"optimize": False}) for count in counts]
+    shrunk = Job([min(shards[0].iterdir())], answer["side"])
+    package = ["--model", given.source / "answer.onnx"]
     rows = [
         *(peer_row(f"the source: {name}", peer, job, is_rival=True) for name, peer in peers.SAME.items() if "centre" not in name),
-        Row("the source: `predict`", ours(given, source, model_options(given, job, 10)), our_pixels(given, job)),
-        Row("columns: `predict`", ours(given, source, ["--model", package, "--columns", columns])),
         *(peer_row(f"shrunk and packed: {name}", peers.SAME[name], shrunk, is_rival=False) for name in ["DataLoader, torchvision", "DataLoader, simplejpeg and PyTorch", "DALI"]),
-        Row("shrunk and packed: `predict`", ours(given, shards, model_options(given, shrunk, 10))),
+        *with_and_without_start(given, "shrunk and packed: `predict`", shards, ["--model", given.source / "files.onnx"]),
+        *with_and_without_start(given, "shrunk and packed: `predict`, a tiny model", shards, model_options(given, shrunk, 10)),
+        *with_and_without_start(given, "columns: `predict`", columns, package),
+        *with_and_without_start(given, "columns: `predict --no-listing`", columns, [*package, "--no-listing"]),
     ]
-    stored = [sum(file.stat().st_size for file in folder.rglob(pattern)) / given.images for folder, pattern in [(columns, "rg-*"), (shards, "*.tar")]]
-    return f"{described(files)}. An image takes {stored[0]:,.0f} bytes in the columns, and {stored[1]:,.0f} in the shards of {given.side} pixels", rows
+    stored = [sum(file.stat().st_size for file in folder.rglob(pattern)) / given.images for folder, pattern in [(columns[0], "rg-*"), (shards[0], "*.tar")]]
+    return f"{described(files)}. An image takes {stored[0]:,.0f} bytes in the columns, and {stored[1]:,.0f} in the shards of {answer['side']} pixels", rows
 
 
-def packed(files: list[Path], folder: Path, side: int, count: int) -> Path:
-    """Tar shards of 5,000 JPEG files of quality 95 in 4:4:4, which compete with the format in a joint search."""
+def of_rows(given: argparse.Namespace) -> tuple[str, list[Row]]:
+    files = photographs(given.source)[:PEER_IMAGES]
+    shards = [packed(files, given.scratch / f"tiny-{count}", TINY_SIDE, count, {"format": "JPEG"}) for count in (given.images, FEW_IMAGES)]
+    job = Job([min(shards[0].iterdir())], TINY_SIDE)
+    rows = [
+        peer_row("only decoding: DataLoader, simplejpeg and PyTorch", peers.SAME["DataLoader, simplejpeg and PyTorch"], job, is_rival=True),
+        *with_and_without_start(given, "`predict`", shards, model_options(given, job, 10)),
+    ]
+    return f"JPEG files of {TINY_SIDE} × {TINY_SIDE} pixels in tar shards", rows
+
+
+def with_and_without_start(given: argparse.Namespace, name: str, sources: list[Path], options: list[Any]) -> list[Row]:
+    """The second source has few images, and shows what a run takes whatever their number."""
+    whole = Row(name, ours(given, sources[0], options))
+    few = ours(given, sources[1], options, FEW_IMAGES)
+    return [whole, Row(f"{name}, for each further image", lambda: (given.images * whole.seconds[-1] - FEW_IMAGES * few()) / (given.images - FEW_IMAGES))]
+
+
+def packed(files: list[Path], folder: Path, side: int, count: int, settings: dict[str, Any]) -> Path:
+    """Tar shards of 5,000 JPEG files, which Pillow saves with these settings."""
     if not folder.exists():
         folder.mkdir()
         shrunk = [io.BytesIO() for _ in files]
         for file, out in zip(files, shrunk, strict=True):
-            Image.open(file).convert("RGB").resize((side, side), Image.Resampling.BILINEAR).save(out, "JPEG", quality=95, subsampling=0)
+            Image.open(file).convert("RGB").resize((side, side), Image.Resampling.LANCZOS).save(out, **settings)
         for first in range(0, count, 5000):
             with tarfile.open(folder / f"{first:08}.tar", "w", format=tarfile.USTAR_FORMAT) as shard:
                 for nth in range(first, min(count, first + 5000)):
@@ -197,33 +227,31 @@ def described(files: list[Path]) -> str:
 
 def cells(row: Row, best: float, expected: np.ndarray | None) -> list[str]:
     seconds = statistics.median(row.seconds)
-    times = [f"{1e6 * seconds:,.0f}", f"{1e6 * min(row.seconds):,.0f} to {1e6 * max(row.seconds):,.0f}", f"{10_000 * seconds:.1f}", f"{best / seconds:.2f}"]
+    times = [f"{1e6 * seconds:,.{int(seconds < 1e-4)}f}", f"{1e6 * min(row.seconds):,.0f} to {1e6 * max(row.seconds):,.0f}", f"{10_000 * seconds:.1f}", f"{best / seconds:.2f}"]
     if row.pixels is None or expected is None:
         return [row.name, *times, "", ""]
     distance = np.abs(row.pixels.astype(np.int16) - expected)
     return [row.name, *times, f"{distance.mean():.3f}", str(distance.max())]
 
 
+MEASURES = {"files": of_files, "columns": of_columns, "rows": of_rows}
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("measure", choices=["files", "columns"])
+    parser.add_argument("measure", choices=MEASURES)
     parser.add_argument("programs", type=Path, help="the folder with imgcalc and imgcalc-worker")
-    parser.add_argument("source", type=Path, help="a folder of upright JPEG files")
+    parser.add_argument("source", type=Path, help="a folder of upright JPEG files, or that of a search")
     parser.add_argument("scratch", type=Path, help="a folder on the same disk")
     parser.add_argument("--images", type=int, default=10_000, help="in a run of `predict`; the files are repeated")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--like", help="for `columns`: the build")
-    parser.add_argument("--format", help="for `columns`: a format that it has trained")
-    parser.add_argument("--data-dir", type=Path, help="for `columns`: its data directory")
-    parser.add_argument("--size", type=int, default=SIDE, help="for `columns`: the side of its images")
-    parser.add_argument("--side", type=int, help="for `columns`: the side of the pictures that its format stands for")
     parser.add_argument("--publish", metavar="CHAPTER")
     given = parser.parse_args()
     given.scratch.mkdir(parents=True, exist_ok=True)
     for setting, value in KEEP_MEMORY.items():
         ctypes.CDLL(None).mallopt(setting, value)
     peers.use_one_thread()
-    title, rows = (of_files if given.measure == "files" else of_columns)(given)
+    title, rows = MEASURES[given.measure](given)
     for _, row in itertools.product(range(given.rounds), rows):
         row.seconds.append(row.turn())
     best = min(statistics.median(row.seconds) for row in rows if row.is_rival)
@@ -232,6 +260,8 @@ def main() -> None:
         "head": ["CPU µs an image", "range", "cores for 10,000 a second", "× the best peer", "levels from Pillow's, mean", "most"],
         "rows": [cells(row, best, rows[0].pixels) for row in rows],
     }
+    if given.measure != "files":
+        table |= {"head": table["head"][:-2], "rows": [row[:-2] for row in table["rows"]]}
     print(table["title"], *(" | ".join(row) for row in [["", *table["head"]], *table["rows"]]), sep="\n")
     if given.publish:
         publish("feeding", given.publish, f"tests/benches/feeding.py {given.measure}", table)

@@ -68,14 +68,17 @@ class Experiment:
     def package(self, name: str) -> Path:
         return self.work / f"{name.replace('/', '-')}.onnx"
 
-    def train(self, images: Path) -> None:
+    def import_sample(self, images: Path, size: int) -> None:
         files = random.Random(0).sample(sorted(images.glob("*/*.jpg")), sum(SPLITS.values()))
         splits = [split for split, count in SPLITS.items() for _ in range(count)]
         for file, split in zip(files, splits, strict=True):
             folder = self.originals(split) / file.parent.name
             folder.mkdir(parents=True, exist_ok=True)
             shutil.copy(file, folder)
-        self.ask("data", "import", self.work / "source", "--base", self.work / "base", "--name=images", "--size=64")
+        self.ask("data", "import", self.work / "source", "--base", self.work / "base", "--name=images", f"--size={size}")
+
+    def train(self, images: Path) -> None:
+        self.import_sample(images, 64)
         spec = self.work / "spec.toml"
         spec.write_text(SPEC)
         self.ask("build", spec)

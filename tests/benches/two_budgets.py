@@ -1,7 +1,7 @@
 """Compares `imgcalc find --time --budget` with a plain script that has the same two budgets.
 
 `run` makes one build in a new folder, on one worker with one thread. It deploys the best net so far after a minute, and the
-answer and the reference at the end, and tests and times those packages itself. `script` adds the script's result to that folder, and
+net for the best format and the reference at the end, and tests and times those packages itself. `script` adds the script's result to that folder, and
 `table` compares such folders. It needs the Python package imgcalc, what `plain_script.py` needs, `imgcalc` on the PATH, and a free core.
 """
 
@@ -57,7 +57,7 @@ def build(given: argparse.Namespace) -> dict[str, Any]:
     if process.returncode:
         sys.exit(f"the build failed; see {log}")
     found = json.loads((work / "answer.json").read_text())["confirmation"]
-    ask("deploy", "images", "--out", work / "answer.onnx", *target)
+    ask("deploy", "images", "--format", found["format"]["name"], "--out", work / "answer.onnx", *target)
     ask("deploy", "images", "--files", found["reference"]["name"], "--out", work / "reference.onnx", *target)
     return {"found": found, "spent": json.loads(ask("status", "--json", *target))["worker_seconds_spent"] / 60 / given.minutes}
 

@@ -32,8 +32,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 /// Environment variables that change what benchmarks do. A results file lists those that were set.
-const SETTINGS: [&str; 10] = [
-    "QUICK", "PHOTOS", "BOXES", "MODEL", "NETS", "THREADS", "ROUNDS", "KILLS", "SEEDS", "RECORD",
+const SETTINGS: [&str; 11] = [
+    "QUICK", "PHOTOS", "BOXES", "MODEL", "NETS", "THREADS", "ROUNDS", "SEARCHES", "KILLS", "SEEDS", "RECORD",
 ];
 
 /// The root of the repository.

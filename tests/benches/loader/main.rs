@@ -1,12 +1,12 @@
-//! `make bench-loader`: `imgcalc.Loader` against JPEG, WebP and AVIF files that change a model's outputs as much.
+//! `make bench-loader`: `imgcalc.Loader` against JPEG, WebP and AVIF files that are as accurate.
 //!
 //! - `folder`: from local files, which are in the kernel's cache.
 //! - `store`: from an S3 server on the loopback interface that delays every response.
 //!
-//! `PHOTOS='folder …'` names the datasets: folders of class folders, or folders with such a folder `train`. For each,
-//! `docs/benchmarks/curves` must have the result of `curves.py` under its name, which gives the format and the qualities.
+//! `SEARCHES='folder …'` names folders of `two_budgets.py run`, after `equal_files.py`. They give the images, the format and the qualities.
+//! A kind of file that no quality makes as accurate gets the rate 0.
 //!
-//! Each measurement has its own process on one core, and takes shuffled batches of 64 pictures of 224 pixels. Every loader is tried once on
+//! Each measurement has its own process on one core, and takes shuffled batches of 64 pictures. Every loader is tried once on
 //! both kinds of JPEG, and the fastest then competes. `ROUNDS=n` sets the number of measurements, and `QUICK=1` uses fewer images.
 
 use anyhow::Context;
@@ -51,7 +51,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn prepare(bench: &mut Bench) -> anyhow::Result<Loaders> {
-    let folders = setting("PHOTOS").context("give the datasets as PHOTOS='folder …'")?;
+    let folders = setting("SEARCHES").context("give the folders of the searches as SEARCHES='folder …'")?;
     let mut peers = Peer::start(
         "tests/benches/loader/python/serve.py",
         &["python-release", "loaders", "pytorch"],
@@ -60,23 +60,16 @@ fn prepare(bench: &mut Bench) -> anyhow::Result<Loaders> {
     let images = bench.quick_or(4096, 8192);
     let mut datasets = Vec::new();
     for folder in folders.split_whitespace() {
-        let source = root()
-            .join(folder)
-            .canonicalize()
-            .with_context(|| format!("PHOTOS: cannot find {folder}"))?;
-        let dataset = source
-            .file_name()
-            .context("PHOTOS must name folders")?
-            .to_string_lossy()
-            .into_owned();
-        let curves = root().join(format!("docs/benchmarks/curves/{dataset}.json"));
-        anyhow::ensure!(
-            curves.exists(),
-            "first write {} with tests/benches/curves.py",
-            curves.display()
-        );
+        let file = root().join(folder).join("equal.json");
+        let text = std::fs::read(&file)
+            .with_context(|| format!("first write {} with tests/benches/equal_files.py", file.display()))?;
+        let answer: Value = serde_json::from_slice(&text)?;
+        let source = answer["source"]
+            .as_str()
+            .and_then(|source| source.rsplit('/').next());
+        let dataset = source.context("a search lacks its source")?.to_owned();
         bench.progress(&format!("storing {dataset}"));
-        peers.ask(&json!({"do": "store", "source": source, "curves": curves, "images": images, "program": programs::program("imgcalc")}))?;
+        peers.ask(&json!({"do": "store", "dataset": dataset, "answer": answer, "images": images, "program": programs::program("imgcalc")}))?;
         datasets.push(dataset);
     }
     bench.note(&format!(

@@ -26,7 +26,7 @@ import torchvision
 import webdataset
 from nvidia import dali
 from PIL import AvifImagePlugin, Image
-from stored import NAME, SIDE
+from stored import NAME
 from torch.utils.data import DataLoader, get_worker_info
 
 BATCH = 64
@@ -56,8 +56,9 @@ class Job:
     floats: bool
     #: Processes of a DataLoader, or threads of the other loaders.
     workers: int
+    #: The side of the pictures.
+    size: int
     batch: int = BATCH
-    size: int = SIDE
 
 
 def ours(job: Job, scratch: Path) -> Iterator[int]:

@@ -1,7 +1,6 @@
 """The Python side of `make bench-loader`. It imports every loader once, and forks for each measurement."""
 
 import gc
-import json
 import os
 import subprocess
 import sys
@@ -50,18 +49,16 @@ class Benchmark:
         self.server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.address = f"127.0.0.1:{int(self.server.stdout.readline())}"
         os.environ["AWS_ENDPOINT_URL"] = f"http://{self.address}"
-        self.formats: dict[str, str] = {}
+        self.answers: dict[str, dict] = {}
         # Otherwise the garbage collector of every forked process would copy the pages of the imported modules.
         gc.freeze()
         return {}
 
-    def store(self, source: str, curves: str, images: int, program: str) -> Figures:
-        dataset = Path(source).name
-        lines = json.loads(Path(curves).read_text())
-        self.formats[dataset] = lines["name"]
+    def store(self, dataset: str, answer: dict, images: int, program: str) -> Figures:
+        self.answers[dataset] = answer
 
         def work() -> Figures:
-            stored.store(Path(source), self.folder / "data" / dataset, lines, images, Path(program))
+            stored.store(answer, self.folder / "data" / dataset, images, Path(program))
             # Writing to the disk must not go on during the measurements.
             os.sync()
             return {}
@@ -70,10 +67,13 @@ class Benchmark:
         return forked(work)
 
     def measure(self, loader: str, dataset: str, kind: str, augment: bool, floats: bool, store: bool, seconds: float) -> Figures:
+        answer = self.answers[dataset]
+        if loader != "ours" and kind not in answer["kinds"]:
+            return {"wall": 0, "memory": 0}
         key = f"data/{dataset}/{kind}"
         place = f"s3://{key}" if store else str(self.folder / key)
         choices = [1] if loader in ("ours", "DALI") else WORKERS[store]
-        jobs = [Job(place, self.formats[dataset] if loader == "ours" else kind, augment, floats, workers) for workers in choices]
+        jobs = [Job(place, answer["format"] if loader == "ours" else kind, augment, floats, workers, answer["side"]) for workers in choices]
         # Ours reads thousands of images ahead, so a short measurement would miss that work.
         return max((self.run(loader, job, seconds * (3 if loader == "ours" else 1)) for job in jobs), key=lambda figures: figures["wall"])
 

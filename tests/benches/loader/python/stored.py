@@ -16,12 +16,10 @@ from pathlib import Path
 from typing import Any
 
 from litdata.streaming import Cache
-from PIL import Image, ImageOps
+from PIL import Image
 
-SIDE = 224
 #: These are repeated. AVIF files take long to write.
 DISTINCT = 512
-KINDS = ("jpeg", "jpeg444", "webp", "avif", "avif444")
 #: Shards and chunks hold the dataset this many times, to reach the sizes that their authors advise. Otherwise WebDataset and
 #: LitData would wait for the store at the start of each short epoch, and look slower than they are.
 COPIES = 2
@@ -32,39 +30,39 @@ SUFFIXES = (".jpg", ".jpeg", ".png", ".webp")
 Sample = tuple[int, bytes]
 
 
-def store(source: Path, out: Path, curves: dict[str, Any], images: int, program: Path) -> None:
-    """What an earlier run has stored is kept, unless the files, the curves or the program have changed."""
-    source = source / "train" if (source / "train").is_dir() else source
+def store(answer: dict[str, Any], out: Path, images: int, program: Path) -> None:
+    """What an earlier run has stored is kept, unless the files, the answer or the program have changed."""
+    source = Path(answer["source"]) / "train"
     files = sorted(file for file in source.glob("*/*") if file.suffix.lower() in SUFFIXES)
     if not files:
         raise ValueError(f"{source} has no images in class folders")
     stamp = out / "stamp.json"
-    wanted = json.dumps([str(source), len(files), max(file.stat().st_mtime_ns for file in [*files, program, Path(__file__)]), images, curves])
+    wanted = json.dumps([str(source), len(files), max(file.stat().st_mtime_ns for file in [*files, program, Path(__file__)]), images, answer])
     if stamp.exists() and stamp.read_text() == wanted:
         return
     shutil.rmtree(out, ignore_errors=True)
     labels = {folder: label for label, folder in enumerate(sorted({file.parent for file in files}))}
     files = random.Random(1).sample(files, min(DISTINCT, len(files)))
 
-    def samples(**settings: Any) -> list[Sample]:
+    def samples(side: int, **settings: Any) -> list[Sample]:
         with ThreadPoolExecutor(os.cpu_count()) as pool:
-            distinct = list(pool.map(lambda file: (labels[file.parent], saved(file, settings)), files))
+            distinct = list(pool.map(lambda file: (labels[file.parent], saved(file, side, settings)), files))
         return [distinct[nth % len(distinct)] for nth in range(images)]
 
-    for kind in KINDS:
-        own = samples(quality=curves[kind]["equal"]["setting"], **curves[kind]["pillow"])
+    for kind, equal in answer["kinds"].items():
+        own = samples(answer["side"], **equal["pillow"])
         write_chunks(out / kind / "chunks", own * COPIES)
         if kind.startswith("jpeg"):
             names = write_files(out / kind / "files", own, "jpg")
             (out / kind / "files.txt").write_text("".join(f"{name} {name.partition('/')[0]}\n" for name in names))
             write_shard(out / kind / "shard.tar", own * COPIES)
-    store_ours(out, samples(format="BMP"), curves["name"], program)
+    store_ours(out, samples(answer["size"], format="BMP"), answer, program)
     stamp.write_text(wanted)
 
 
-def saved(file: Path, settings: dict[str, Any]) -> bytes:
+def saved(file: Path, side: int, settings: dict[str, Any]) -> bytes:
     written = io.BytesIO()
-    image = ImageOps.fit(Image.open(file).convert("RGB"), (SIDE, SIDE))
+    image = Image.open(file).convert("RGB").resize((side, side), Image.Resampling.BILINEAR)
     image.info.clear()
     image.save(written, **settings)
     return written.getvalue()
@@ -101,11 +99,11 @@ def write_chunks(folder: Path, samples: list[Sample]) -> None:
     cache.merge()
 
 
-def store_ours(out: Path, samples: list[Sample], format: str, program: Path) -> None:
+def store_ours(out: Path, samples: list[Sample], answer: dict[str, Any], program: Path) -> None:
     # Decoders ignore the added bytes, but they make the import treat each copy as a different image.
     write_files(out / "source/train", [(label, file + nth.to_bytes(4, "little")) for nth, (label, file) in enumerate(samples)], "bmp")
     # Without this split, the import would take it from the training images.
     write_files(out / "source/validation", list(dict(samples).items()), "bmp")
-    options = [f"--base={out / 'format'}", f"--name={NAME}", f"--size={SIDE}", f"--columns={format}"]
+    options = [f"--base={out / 'format'}", f"--name={NAME}", f"--size={answer['size']}", f"--columns={answer['format']}"]
     subprocess.run([program, "data", "import", out / "source", *options], check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
     shutil.rmtree(out / "source")
