@@ -90,7 +90,7 @@ impl View {
 
     /// Whether the answer holds all that this view shows. Otherwise, the model must run again.
     pub fn reaches(&self, answer: &KeptAnswer) -> bool {
-        let Some(header) = answer.header() else {
+        let Some(header) = answer.limits_and_notes() else {
             return false;
         };
         let threshold = threshold_of(&self.package).unwrap_or(0.0);

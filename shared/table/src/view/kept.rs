@@ -22,8 +22,10 @@ use std::borrow::Cow;
 /// A floor that no threshold reaches.
 const NO_FLOOR: f64 = 2.0;
 
-/// What stands around the step in the text of most classifiers' answers. That text is written and recognised without a parser.
-const PLAIN: [&str; 2] = [r#"[{"step":""#, r#""},{"classes":[]}]"#];
+/// What stands around the step in the text of most classifiers' answers, after its start and perhaps [`Header::log_sum`]. That text
+/// is written and recognised without a parser.
+const PLAIN: [&str; 2] = [r#""step":""#, r#""},{"classes":[]}]"#];
+const START: &str = "[{";
 /// A class and its score.
 const SCORE_BYTES: usize = 6;
 
@@ -196,7 +198,7 @@ impl KeptAnswer {
             }
             Finding::Classes(scores) if is_plain(step) => {
                 return KeptAnswer {
-                    json: [PLAIN[0], step, PLAIN[1]].concat(),
+                    json: [START, PLAIN[0], step, PLAIN[1]].concat(),
                     values: bytes_of(scores),
                 };
             }
@@ -222,9 +224,13 @@ impl KeptAnswer {
         }
     }
 
-    /// The step, if it is all that the header says, and the finding is [`KeptAnswer::scores`].
+    /// The step, if the header has nothing else but [`Header::log_sum`], and the finding is [`KeptAnswer::scores`].
     pub(super) fn plain_step(&self) -> Option<&str> {
-        self.json
+        let mut fields = self.json.strip_prefix(START)?;
+        if let Some(rest) = fields.strip_prefix(r#""log_sum":"#) {
+            (_, fields) = rest.split_once(',')?;
+        }
+        fields
             .strip_prefix(PLAIN[0])?
             .strip_suffix(PLAIN[1])
             .filter(|step| is_plain(step))
@@ -254,14 +260,16 @@ impl KeptAnswer {
     /// Adds a field that the header lacks, without reading the finding.
     fn note(&mut self, field: &str, value: &impl Serialize) {
         let value = serde_json::to_string(value).expect("numbers and text serialise");
-        self.json.insert_str("[{".len(), &format!("\"{field}\":{value},"));
+        self.json
+            .insert_str(START.len(), &format!("\"{field}\":{value},"));
     }
 
     pub fn dissent(&self) -> Option<Dissent> {
-        self.header()?.dissent
+        self.limits_and_notes()?.dissent
     }
 
-    pub(super) fn header(&self) -> Option<Header<'_>> {
+    /// Its header, which may lack [`Header::log_sum`].
+    pub(super) fn limits_and_notes(&self) -> Option<Header<'_>> {
         if let Some(step) = self.plain_step() {
             return Some(Header {
                 step: step.into(),

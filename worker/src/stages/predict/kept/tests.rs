@@ -61,6 +61,20 @@ fn map() -> Prediction {
 }
 
 #[test]
+fn a_classifiers_row_stays_typed_with_the_sum_of_its_logits() {
+    let classifier = package(Kind::Classifier, "ABC");
+    let view = View::new(&classifier, false);
+    let mut kept = keep(Prediction::Probabilities(vec![0.1, 0.7, 0.2]), None, &classifier).unwrap();
+    kept.note_log_sum(-1.5e-7);
+    assert!(view.reaches(&kept));
+    let mut expected = view.cells(&kept).unwrap();
+    expected.insert("file".into(), "a.jpg".into());
+    let row = view.row("a.jpg".into(), kept).unwrap();
+    assert!(format!("{row:?}").starts_with("Class("), "{row:?}");
+    assert_eq!(row.into_cells(), expected);
+}
+
+#[test]
 fn each_kind_has_its_released_cells_which_serve_other_names_too() {
     for (kind, prediction, expected) in [
         (
