@@ -94,14 +94,16 @@ def predict(given: argparse.Namespace, source: Path, options: list[Any], variabl
 
 
 def ours(given: argparse.Namespace, source: Path, options: list[Any], images: int | None = None) -> Callable[[], float]:
-    """The whole command counts, with its start and its table."""
+    """The whole command counts, with its start and its table, but without what the simulated GPU computes."""
     count = images or given.images
 
     def turn() -> float:
-        usage, table = predict(given, source, options, INSTANT_GPU)
+        with tempfile.NamedTemporaryFile(dir=given.scratch) as log:
+            usage, table = predict(given, source, options, INSTANT_GPU | {"SIM_COMPUTING": log.name})
+            computing = sum(map(float, log))
         if len(table) != count or usage.summary["from_columns"] != count * source.name.startswith("columns"):
             raise SystemExit(f"other images were answered: {usage.summary}")
-        return float(usage.cpu_seconds / count)
+        return float((usage.cpu_seconds - computing) / count)
 
     return turn
 

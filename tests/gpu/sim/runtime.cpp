@@ -9,6 +9,7 @@
 #include <cstring>
 #include <ctime>
 #include <dlfcn.h>
+#include <fstream>
 #include <list>
 #include <map>
 #include <memory>
@@ -51,6 +52,7 @@ struct Settings {
     std::vector<int> broken = numbers(setting("SIM_BROKEN"));
     int broken_after = std::stoi(setting("SIM_BROKEN_AFTER", "0"));
     bool is_instant = setting("SIM_INSTANT") == "1";
+    std::string computing_file = setting("SIM_COMPUTING");
 
     bool fits(int gpu, int64_t images) const {
         return largest_batches.empty() || images <= largest_batches[std::min<size_t>(gpu, largest_batches.size() - 1)];
@@ -275,14 +277,21 @@ Clock::time_point enqueue(const Session &session, int64_t images) {
     return gpu.free_at = std::max(gpu.free_at, Clock::now()) + settings.launch + images * image;
 }
 
+std::chrono::nanoseconds thread_time() {
+    timespec time;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
 // The programs judge a model by its CPU time, which a sleep would not add to.
 void spin(Clock::duration duration) {
-    const auto used = [] {
-        timespec time;
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-        return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
-    };
-    for (const auto end = used() + duration; used() < end;) {}
+    for (const auto end = thread_time() + duration; thread_time() < end;) {}
+}
+
+// A real GPU would have done this work, so a benchmark subtracts it.
+void report_computing(std::chrono::duration<double> seconds) {
+    if (settings.computing_file.empty()) return;
+    std::ofstream(settings.computing_file, std::ios::app) << seconds.count() << '\n';
 }
 
 bool has_broken(int gpu) {
@@ -300,7 +309,9 @@ template <class Compute> Handle repeat(const std::string &key, Handle *outputs, 
         for (size_t output = 0; output < count; ++output) kept->second[output].copy_to(outputs + output);
         return nullptr;
     }
+    const auto start = thread_time();
     if (Handle error = compute()) return error;
+    report_computing(thread_time() - start);
     guard.lock();
     if (++state.computed[key] >= COMPUTED_BATCHES) state.outputs.try_emplace(key, outputs, outputs + count);
     return nullptr;
