@@ -28,7 +28,7 @@ use imgcalc_shared::format::{Family, Format, Quantisation};
 use imgcalc_shared::task::{
     Codec, Encoding, Files, Outcome, ScoreTask, SharedNet, Start, Storage, TableTask, Task, TaskId,
 };
-use line::{FIRST_LEVEL, Limits, Line, Point, size_at_equal_loss};
+use line::{FIRST_LEVEL, Limits, Line, Point, size_at_equal_shift, with_mild_positions};
 use loss::{Change, Scored, Winner};
 
 /// What a format may lose unless the spec says otherwise.
@@ -233,7 +233,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
                 steps: 0,
             };
             if let Some(Outcome::Table { table }) = self.want(None, Task::Table(task), Stage::Nets).outcome {
-                let variants = table.variants().into_iter();
+                let variants = with_mild_positions(*table).variants().into_iter();
                 formats.extend(
                     variants.filter_map(|table| {
                         with(start.family(), start.keep(), Quantisation { table, ..quant })
@@ -303,14 +303,13 @@ impl<'a> TournamentPlanner<'_, 'a> {
         let limits = self.limits();
         let probe = |planner: &mut Self, line: Line, level: usize| {
             let scored = planner.score(setting, setting.winner, line.at(level))?;
-            Some((
-                line,
-                Point {
-                    level,
-                    bytes: scored.scores.bytes,
-                    loss: winner.change(scored).disturbance,
-                },
-            ))
+            let change = winner.change(scored);
+            let point = Point {
+                level,
+                bytes: scored.scores.bytes,
+                loss: change.disturbance,
+            };
+            Some((line, point, change.shift))
         };
         let mut probes = Vec::from_iter(
             kinds
@@ -320,16 +319,16 @@ impl<'a> TournamentPlanner<'_, 'a> {
         self.end_round()?;
         for (lines, probes) in kinds.iter().zip(&mut probes) {
             // Far from the first score, the lines could not be compared with it.
-            let level = probes.first().map_or(FIRST_LEVEL, |(_, first)| {
+            let level = probes.first().map_or(FIRST_LEVEL, |(_, first, _)| {
                 limits.level_after(*first).clamp(FIRST_LEVEL - 2, FIRST_LEVEL + 4)
             });
             probes.extend(lines.iter().skip(1).filter_map(|&line| probe(self, line, level)));
         }
         self.end_round()?;
-        let size = |(line, point): &(Line, Point)| {
+        let size = |(line, point, shift): &(Line, Point, f64)| {
             let has_small_blocks =
                 matches!(line, Line::Format(format) if format.block() < setting.format.block());
-            size_at_equal_loss(*point)
+            size_at_equal_shift(point.bytes, *shift)
                 * if has_small_blocks {
                     SMALL_BLOCKS_FACTOR
                 } else {
@@ -340,7 +339,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
             .into_iter()
             .filter_map(|probes| probes.into_iter().min_by(|a, b| size(a).total_cmp(&size(b))));
         Ok(best
-            .map(|(line, point)| Followed {
+            .map(|(line, point, _)| Followed {
                 line,
                 first_level: limits.level_after(point),
                 links: Vec::new(),

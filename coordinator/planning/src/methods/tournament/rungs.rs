@@ -21,6 +21,8 @@ const THOROUGH_IMAGES: f64 = 50_000.0;
 const THOROUGH_SIDE_SHARE: f64 = 0.6;
 /// Its steps take this many times as long as gentle ones.
 const THOROUGH_STEP_FACTOR: f64 = 1.5;
+/// Its errors count with this share in a rung, if it has not seen those images yet, and would see them as the winner.
+const THOROUGH_ERROR_SHARE: f64 = 0.67;
 
 /// The number of entrants in each rung.
 fn rung_sizes(first: usize) -> Vec<usize> {
@@ -84,17 +86,28 @@ impl TournamentPlanner<'_, '_> {
             };
             self.train(ranked[..count].iter().map(task).collect());
             self.end_round()?;
-            ranked[..count].sort_by(|&a, &b| merit(&self.entrants[b]).total_cmp(&merit(&self.entrants[a])));
+            ranked[..count].sort_by(|&a, &b| self.prospect(b).total_cmp(&self.prospect(a)));
         }
         // The first answer may win without a place in the rungs. It has had a head start, so it must lead by a standard error.
         let started = self.trainings.first().map(|training| training.entrant);
         if let Some(place) = ranked.iter().position(|&at| Some(at) == started)
-            && let [first, leader] = [place, 0].map(|place| merit(&self.entrants[ranked[place]]).max(0.0))
+            && let [first, leader] = [place, 0].map(|place| self.prospect(ranked[place]).max(0.0))
             && first - leader > (leader * (1.0 - leader) / f64::from(self.validation_images)).sqrt()
         {
             ranked[..=place].rotate_right(1);
         }
         Ok(ranked)
+    }
+
+    /// Its merit, allowing for the slow start of a thorough training. A gentle one has most of its accuracy after a short rung.
+    fn prospect(&self, at: usize) -> f64 {
+        let entrant = &self.entrants[at];
+        let affordable = (WINNER_SHARE * self.purse.granted() / entrant.pace.step).min(self.images_max());
+        let is_early = entrant.style == Style::Thorough
+            && entrant.variant.has_head()
+            && (entrant.images_seen as f64..=affordable).contains(&THOROUGH_IMAGES);
+        let share = if is_early { THOROUGH_ERROR_SHARE } else { 1.0 };
+        1.0 - share * (1.0 - merit(entrant))
     }
 
     /// Orders the field so that it begins with the `count` entrants of the first rung. A head ranks only nets of one kind well, and does

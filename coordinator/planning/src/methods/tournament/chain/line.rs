@@ -1,6 +1,6 @@
 //! A line is one kind of storage at ever coarser levels. From one level to the next, its steps grow by about a quarter of an octave.
 
-use imgcalc_shared::format::{Format, QUANT_MAX, Quantisation};
+use imgcalc_shared::format::{Format, Positions, QUANT_MAX, Quantisation, Table};
 use imgcalc_shared::task::{Encoding, FileType, Files, Storage};
 
 const LEVELS: usize = 30;
@@ -30,6 +30,8 @@ const LOSS_AIM: f64 = 0.85;
 const BYTES_AIM: f64 = 0.97;
 /// The same for the last link of a line in which all others have lost too much.
 const SAFE_LOSS_AIM: f64 = 0.45;
+/// The digit of a region whose steps are about three times those of the finest one.
+const POSITION_DIGIT_MAX: u8 = 10;
 
 /// What the user allows.
 #[derive(Clone, Copy, Debug)]
@@ -140,11 +142,18 @@ impl Limits {
     }
 }
 
-/// Compares lines by scores at different levels: it follows their bytes at an equal loss.
-pub(super) fn size_at_equal_loss(probe: Point) -> f64 {
-    /// Below this, a loss is the rounding of the margins.
-    const LOSS_MIN: f64 = 2e-5;
-    probe.bytes * probe.loss.max(LOSS_MIN).powf(-BYTES_GROWTH.log(LOSS_GROWTH))
+/// Compares lines by scores at different levels: it follows their bytes at an equal shift of the margins.
+pub(super) fn size_at_equal_shift(bytes: f64, shift: f64) -> f64 {
+    /// Below this, a shift is the rounding of the margins.
+    const SHIFT_MIN: f64 = 2e-5;
+    bytes * shift.max(SHIFT_MIN).powf(-BYTES_GROWTH.log(LOSS_GROWTH))
+}
+
+/// A net's sensitivity holds for small errors. The edges of much coarser blocks disturb it also in regions that it otherwise ignores.
+pub(super) fn with_mild_positions(table: Table) -> Table {
+    let positions = table.positions();
+    let digits = std::array::from_fn(|region| positions.as_bytes()[region].min(POSITION_DIGIT_MAX));
+    table.with_positions(Positions::from_bytes(digits).unwrap_or(positions))
 }
 
 #[cfg(test)]

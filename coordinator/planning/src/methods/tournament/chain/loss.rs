@@ -2,6 +2,8 @@
 //!
 //! A third of a point is one image in 300, so counting errors on the validation images would mostly measure luck. A net that knows how
 //! sure it is loses about the mean square of the change in its probabilities for the right class, and that varies far less.
+//! It still rests on the few images that are close calls. So all links together give the scale, and each link's share follows from the
+//! changes in its margins, to which every image contributes.
 
 use imgcalc_shared::task::{MARGIN_UNITS, Scores};
 use imgcalc_shared::training::Measure;
@@ -21,6 +23,8 @@ pub(super) struct Scored<'a> {
 /// How the answers of a net differ from the winner's.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Change {
+    /// The mean square of the changes in the margins' logits.
+    pub(super) shift: f64,
     /// The mean square of the changes in probability.
     pub(super) disturbance: f64,
     /// The mean loss of probability.
@@ -59,6 +63,7 @@ impl<'a> Winner<'a> {
         if images == 0 {
             let measured = self.scored.scores.confidence - other.scores.confidence;
             return Change {
+                shift: measured.max(0.0),
                 disturbance: measured.max(0.0),
                 measured,
             };
@@ -67,6 +72,8 @@ impl<'a> Winner<'a> {
         for ((before, after), weight) in self.scored.margins.iter().zip(other.margins).zip(&self.weights) {
             for (&before, &after) in before.iter().zip(after) {
                 let lost = chance(before, self.sharpness) - chance(after, self.sharpness);
+                let moved = self.sharpness * (f64::from(before) - f64::from(after)) / MARGIN_UNITS;
+                change.shift += weight * moved * moved / images as f64;
                 change.disturbance += weight * lost * lost / images as f64;
                 change.measured += weight * lost / images as f64;
             }
@@ -81,14 +88,20 @@ fn chance(margin: i8, sharpness: f64) -> f64 {
 
 /// The losses of fine-tuned nets. `drift` is what the same fine-tuning changes without any other storage.
 pub(super) fn losses(changes: &[Change], drift: Change) -> Vec<f64> {
-    let excess = |change: &Change| (change.disturbance - drift.disturbance).max(0.0);
+    let excess = |change: &Change, of: fn(&Change) -> f64| (of(change) - of(&drift)).max(0.0);
+    let total = |of: fn(&Change) -> f64| changes.iter().map(|change| excess(change, of)).sum::<f64>();
     let measured: f64 = changes
         .iter()
         .map(|change| change.measured - drift.measured)
         .sum();
-    let estimated: f64 = changes.iter().map(excess).sum();
+    let estimated = total(|change| change.disturbance);
     let correction = (measured / estimated.max(f64::MIN_POSITIVE)).clamp(CORRECTIONS[0], CORRECTIONS[1]);
-    changes.iter().map(|change| correction * excess(change)).collect()
+    let shifts = total(|change| change.shift).max(f64::MIN_POSITIVE);
+    let share = |change: &Change| excess(change, |change| change.shift) / shifts;
+    changes
+        .iter()
+        .map(|change| correction * estimated * share(change))
+        .collect()
 }
 
 #[cfg(test)]
