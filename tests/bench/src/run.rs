@@ -133,7 +133,7 @@ impl Bench {
         let set = SETTINGS.iter().filter_map(|name| Some((name, setting(name)?)));
         for (name, mut value) in set {
             // The results are published, and the rest of a path means nothing on another machine.
-            if matches!(*name, "PHOTOS" | "BOXES" | "MODEL") {
+            if matches!(*name, "PHOTOS" | "BOXES" | "MODEL" | "SEARCHES") {
                 let folders = value
                     .split(' ')
                     .filter_map(|path| Path::new(path).file_name()?.to_str());

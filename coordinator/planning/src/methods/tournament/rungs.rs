@@ -21,7 +21,7 @@ const THOROUGH_IMAGES: f64 = 50_000.0;
 const THOROUGH_SIDE_SHARE: f64 = 0.6;
 /// Its steps take this many times as long as gentle ones.
 const THOROUGH_STEP_FACTOR: f64 = 1.5;
-/// Its errors count with this share in a rung, if it has not seen those images yet, and would see them as the winner.
+/// Its errors count with this share in a rung, if it has not seen those images yet, and would see them as the winner without smaller pictures.
 const THOROUGH_ERROR_SHARE: f64 = 0.67;
 
 /// The number of entrants in each rung.
@@ -103,8 +103,11 @@ impl TournamentPlanner<'_, '_> {
     fn prospect(&self, at: usize) -> f64 {
         let entrant = &self.entrants[at];
         let affordable = (WINNER_SHARE * self.purse.granted() / entrant.pace.step).min(self.images_max());
+        let is_gentle_twin = |own: &Entrant| {
+            own.style == Style::Gentle && own.variant == entrant.variant && own.format == entrant.format
+        };
         let is_early = entrant.style == Style::Thorough
-            && entrant.variant.has_head()
+            && self.entrants.iter().any(is_gentle_twin)
             && (entrant.images_seen as f64..=affordable).contains(&THOROUGH_IMAGES);
         let share = if is_early { THOROUGH_ERROR_SHARE } else { 1.0 };
         1.0 - share * (1.0 - merit(entrant))

@@ -175,7 +175,7 @@ fn a_thorough_training_wins_short_rungs_from_slightly_behind() {
         Some(outcome)
     }
     let is_thorough = |change: fn(&Task, Outcome) -> Option<Outcome>| {
-        let mut run = Run::usual(1_200.0);
+        let mut run = Run::usual(2_400.0);
         run.change = change;
         let plan = run.finish();
         let mut pieces = trainings(&plan).filter_map(|(_, task)| task.hyper.tuning_steps());

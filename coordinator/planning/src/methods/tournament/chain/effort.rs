@@ -25,31 +25,30 @@ pub(in crate::methods::tournament) struct Effort {
     pub(super) tables: usize,
     /// The links of each line that it plans for.
     links: usize,
-    /// How many of [`Effort::codecs`] beyond JPEG compete.
-    slow_codecs: usize,
+    /// Whether WebP and AVIF compete.
+    has_slow_codecs: bool,
     /// Of each link's training. In [`EFFORTS`], the fewest.
     pub(super) images: f64,
 }
 
-const fn effort(tables: usize, links: usize, slow_codecs: usize, images: f64) -> Effort {
+const fn effort(tables: usize, links: usize, has_slow_codecs: bool, images: f64) -> Effort {
     Effort {
         tables,
         links,
-        slow_codecs,
+        has_slow_codecs,
         images,
     }
 }
 
-/// The largest first.
-const EFFORTS: [Effort; 8] = [
-    effort(2, 5, 2, 4_000.0),
-    effort(2, 3, 2, 2_000.0),
-    effort(2, 3, 1, 2_000.0),
-    effort(2, 4, 0, 1_000.0),
-    effort(2, 3, 0, 160.0),
-    effort(1, 3, 0, 128.0),
-    effort(1, 2, 0, 96.0),
-    effort(0, 1, 0, 64.0),
+/// The best first. AVIF can save a third of the bytes, so it comes before longer trainings.
+const EFFORTS: [Effort; 7] = [
+    effort(2, 5, true, 4_000.0),
+    effort(2, 3, true, 500.0),
+    effort(2, 4, false, 1_000.0),
+    effort(2, 3, false, 160.0),
+    effort(1, 3, false, 128.0),
+    effort(1, 2, false, 96.0),
+    effort(0, 1, false, 64.0),
 ];
 
 /// What the tasks of a chain take.
@@ -76,7 +75,11 @@ impl Effort {
             ]
         };
         let has_avif = terms.is_some_and(|terms| terms.has_avif);
-        kinds.truncate(1 + self.slow_codecs.min(1 + usize::from(has_avif)));
+        kinds.truncate(if self.has_slow_codecs {
+            2 + usize::from(has_avif)
+        } else {
+            1
+        });
         kinds
     }
 }

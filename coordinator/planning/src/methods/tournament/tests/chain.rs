@@ -101,6 +101,37 @@ fn ordinary_files_are_the_answer_if_they_are_smaller() {
 }
 
 #[test]
+fn avif_is_the_answer_only_if_the_budget_pays_for_it_and_it_keeps_the_limit() {
+    fn with_small_avif<const DECODE_US: u32>(task: &Task, mut outcome: Outcome) -> Option<Outcome> {
+        let is_avif = |input: Input| input.to_string().starts_with("avif");
+        match (task, &mut outcome) {
+            (Task::Score(task), Outcome::Margins { scores, .. }) if is_avif(task.input) => {
+                scores.bytes /= 4.0
+            }
+            (Task::ProfileAlternating(task), Outcome::ProfileFinalists(times)) => {
+                for ((storage, _), row) in task.pairs().into_iter().zip(&mut times.rows) {
+                    for time in row.iter_mut().filter(|_| is_avif(storage.input())) {
+                        time.decode_us = DECODE_US.into();
+                    }
+                }
+            }
+            _ => {}
+        }
+        never_diverging(task, outcome)
+    }
+    let is_avif = |budget: f64, change: fn(&Task, Outcome) -> Option<Outcome>| {
+        let mut run = Run::usual(budget);
+        run.change = change;
+        let plan = run.finish();
+        let found = plan.findings.confirmation.as_ref().unwrap();
+        found.used().name.to_string().starts_with("avif")
+    };
+    assert!(is_avif(14_400.0, with_small_avif::<1>));
+    assert!(!is_avif(600.0, with_small_avif::<1>));
+    assert!(!is_avif(14_400.0, with_small_avif::<1_000_000>));
+}
+
+#[test]
 fn the_winner_keeps_its_own_format_if_every_link_fails_or_loses_too_much() {
     let changes: [fn(&Task, Outcome) -> Option<Outcome>; 2] = [
         |task, outcome| {
