@@ -13,7 +13,7 @@ const CHOOSING_IMAGES: [u32; 2] = [200, 2_000];
 /// A link's training needs no more images than this, nor more than two epochs.
 const LINK_IMAGES_MAX: f64 = 20_000.0;
 /// The validation images at the end of that training. They only show that it has not diverged.
-pub(super) const CHECKED_IMAGES: u32 = 16;
+pub(in crate::methods::tournament) const CHECKED_IMAGES: u32 = 16;
 /// What storing a link's weights, and making its columns, take beside its images, in seconds.
 const LINK_SECONDS: f64 = 0.5;
 /// The timing of WebP or AVIF files, in seconds.

@@ -2,6 +2,7 @@
 
 use super::{Run, lineage, never_diverging, trainings};
 use crate::confirm::result::Winner;
+use crate::methods::tournament::chain::effort::CHECKED_IMAGES;
 use crate::methods::tournament::testing::{QUARTER, build, bytes_and_loss};
 use crate::plan::Plan;
 use imgcalc_shared::task::{Input, Outcome, Task, TaskId};
@@ -31,13 +32,10 @@ fn within_a_fifth_of_the_budget_formats_and_files_are_trained_equally_and_end_ne
             assert!((0.0017..0.0036).contains(&loss), "{}: {loss}", contender.name);
         }
 
-        let (winner, trained) = lineage(&plan)[0];
-        let links = Vec::from_iter(
-            trainings(&plan)
-                .filter(|(_, task)| task.hyper.tuning_steps().is_some())
-                .skip_while(|(id, _)| *id != winner)
-                .skip(1),
-        );
+        let (_, trained) = lineage(&plan)[0];
+        let links = Vec::from_iter(trainings(&plan).filter(|(_, task)| {
+            task.hyper.tuning_steps().is_some() && task.images.validation == CHECKED_IMAGES
+        }));
         let lengths = Vec::from_iter(links.iter().map(|(_, link)| link.images_seen()));
         assert!(
             lengths.len() >= 4 && lengths.iter().all(|&length| length == lengths[0]),
