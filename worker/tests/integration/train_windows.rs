@@ -127,7 +127,8 @@ fn bytes_of_files(world: &World, format: Format, images: Subset) -> u64 {
 fn trainings_on_a_few_images_read_fewer_bytes_than_files_of_each_format_would_take() {
     let world = world();
     let images = Subset::first(200, 50, 0);
-    let formats = ["k8-q20", "k4-q20", "k1-q20", "k8-q100", "k2-q100"];
+    // The world's own columns, which hold many more images, serve none of these.
+    let formats = ["k8-q24", "k4-q24", "k1-q24", "k8-q100", "k2-q100"];
     let formats = formats.map(|format| format!("1x1-b8-{format}").parse::<Format>().unwrap());
     columns::make(
         &world.base,

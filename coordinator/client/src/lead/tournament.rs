@@ -103,14 +103,20 @@ fn add_chain(lead: &mut Summary, found: &Confirmation, standings: &Standings) {
         Some(&found.format)
     };
     lead.headline += &format!(" An image takes {}", units::bytes(used.bytes));
-    if let Some(other) = other.filter(|other| is_within(link) && link_of(other).is_some_and(is_within)) {
+    // Smaller files may have missed the time limit, or their test.
+    let is_smallest = |own: &Link| {
+        let is_like = |link: &&Link| link.name.format().is_some() == own.name.format().is_some();
+        let mut like = standings.chain.iter().filter(is_like);
+        is_within(own) && !like.any(|link| is_within(link) && link.bytes < own.bytes)
+    };
+    if let Some(other) = other.filter(|other| is_within(link) && link_of(other).is_some_and(is_smallest)) {
         let which = if other.name.format().is_some() {
             "format"
         } else {
             "ordinary files"
         };
         lead.headline += &format!(
-            ", against {} in the smallest {which} that kept the accuracy",
+            ", against {} in the smallest {which} that it tried and that kept the accuracy",
             units::bytes(other.bytes)
         );
     }

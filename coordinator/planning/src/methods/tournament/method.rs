@@ -95,6 +95,7 @@ impl Method for Tournament {
 }
 
 /// The answer is the chain's best finalist that keeps the limit, unless the validation images prefer a reference that keeps it.
+/// The rival is the best of the ordinary files by the same order.
 fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
     let Some((joint, best)) = found.joint.as_ref().zip(draft.findings.best_so_far.as_ref()) else {
         return;
@@ -111,16 +112,25 @@ fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
             link.and_then(|link| link.rank),
         )
     };
-    let first = found.finalists.iter().min_by_key(order);
-    let files = first.filter(|first| first.name.format().is_none()).cloned();
+    let are_files = |finalist: &&Contender| finalist.name.format().is_none();
+    let have_files_won = found
+        .finalists
+        .iter()
+        .min_by_key(order)
+        .is_some_and(|first| are_files(&first));
+    found.rival = found
+        .finalists
+        .iter()
+        .filter(are_files)
+        .min_by_key(order)
+        .cloned();
     found.epochs = joint.images_seen.div_ceil(draft.build.images.train.into()) as u32;
     found.train_images = draft.build.images.train;
     found.tuning_images = draft.build.images.train;
     found.best_guess = None;
     found.winner = if is_reference_better {
         Winner::Reference
-    } else if files.is_some() {
-        found.rival = files;
+    } else if have_files_won {
         Winner::Rival
     } else {
         Winner::Format

@@ -21,7 +21,7 @@ const THOROUGH_IMAGES: f64 = 50_000.0;
 const THOROUGH_SIDE_SHARE: f64 = 0.6;
 /// Its steps take this many times as long as gentle ones.
 const THOROUGH_STEP_FACTOR: f64 = 1.5;
-/// Its errors count with this share in a rung, if it has not seen those images yet, and would see them as the winner without smaller pictures.
+/// Its errors count with this share while it is catching up with a gentle training on the same pictures.
 const THOROUGH_ERROR_SHARE: f64 = 0.67;
 
 /// The number of entrants in each rung.
@@ -106,9 +106,8 @@ impl TournamentPlanner<'_, '_> {
         let is_gentle_twin = |own: &Entrant| {
             own.style == Style::Gentle && own.variant == entrant.variant && own.format == entrant.format
         };
-        let is_early = entrant.style == Style::Thorough
-            && self.entrants.iter().any(is_gentle_twin)
-            && (entrant.images_seen as f64..=affordable).contains(&THOROUGH_IMAGES);
+        let is_twin = entrant.style == Style::Thorough && self.entrants.iter().any(is_gentle_twin);
+        let is_early = is_twin && is_catching_up(&entrant.rung_accuracies, entrant.images_seen, affordable);
         let share = if is_early { THOROUGH_ERROR_SHARE } else { 1.0 };
         1.0 - share * (1.0 - merit(entrant))
     }
@@ -225,6 +224,12 @@ impl TournamentPlanner<'_, '_> {
     }
 }
 
+/// Whether a thorough training is still improving, and would get the images that it needs only as the winner.
+fn is_catching_up(rung_accuracies: &[f64], images_seen: u64, affordable: f64) -> bool {
+    matches!(rung_accuracies, [.., before, last] if last > before)
+        && (images_seen as f64..=affordable).contains(&THOROUGH_IMAGES)
+}
+
 /// The validation accuracy of the weights from which it would go on. If its last training did harm, that counts half.
 fn merit(entrant: &Entrant) -> f64 {
     let accuracy = entrant.clean.accuracy.unwrap_or(-1.0);
@@ -237,6 +242,15 @@ fn merit(entrant: &Entrant) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_thorough_training_catches_up_only_while_it_improves_and_has_its_images_before_it() {
+        assert!(is_catching_up(&[0.936, 0.955], 12_000, 100_000.0));
+        assert!(!is_catching_up(&[0.936], 4_000, 100_000.0));
+        assert!(!is_catching_up(&[0.88, 0.845], 12_000, 100_000.0));
+        assert!(!is_catching_up(&[0.936, 0.955], 60_000, 1e6));
+        assert!(!is_catching_up(&[0.936, 0.955], 12_000, 30_000.0));
+    }
 
     #[test]
     fn a_third_goes_on_until_two_are_left() {

@@ -165,28 +165,6 @@ fn never_diverging(task: &Task, mut outcome: Outcome) -> Option<Outcome> {
 }
 
 #[test]
-fn a_thorough_training_wins_short_rungs_from_slightly_behind() {
-    fn with_thorough_at<const PERCENT: u8>(task: &Task, mut outcome: Outcome) -> Option<Outcome> {
-        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome)
-            && let Some(piece) = task.hyper.tuning_steps()
-        {
-            trained.accuracy = f64::from(if piece.keeps_statistics { 92 } else { PERCENT }) / 100.0;
-        }
-        Some(outcome)
-    }
-    let is_thorough = |change: fn(&Task, Outcome) -> Option<Outcome>| {
-        let mut run = Run::usual(2_400.0);
-        run.change = change;
-        let plan = run.finish();
-        let mut pieces = trainings(&plan).filter_map(|(_, task)| task.hyper.tuning_steps());
-        let last = pieces.find(|piece| piece.validation_images > 0);
-        !last.unwrap().keeps_statistics
-    };
-    assert!(is_thorough(with_thorough_at::<90>));
-    assert!(!is_thorough(with_thorough_at::<86>));
-}
-
-#[test]
 fn only_a_first_answer_with_few_steps_is_trained_in_haste() {
     let hasty = |slowness: fn(f64) -> f64| {
         let mut run = Run::usual(600.0);

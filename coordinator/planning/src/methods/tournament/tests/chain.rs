@@ -99,6 +99,24 @@ fn ordinary_files_are_the_answer_if_they_are_smaller() {
 }
 
 #[test]
+fn the_rival_of_a_format_is_the_smallest_kind_of_files() {
+    let mut run = Run::usual(14_400.0);
+    run.change = |task, mut outcome| {
+        if let (Task::Score(task), Outcome::Margins { scores, .. }) = (task, &mut outcome)
+            && task.input.to_string().starts_with("webp")
+        {
+            scores.bytes *= 0.7;
+        }
+        never_diverging(task, outcome)
+    };
+    let plan = run.finish();
+    let found = plan.findings.confirmation.as_ref().unwrap();
+    assert_eq!(found.winner, Winner::Format);
+    let rival = found.rival.as_ref().unwrap().name.to_string();
+    assert!(rival.starts_with("webp"), "{rival}");
+}
+
+#[test]
 fn avif_is_the_answer_only_if_the_budget_pays_for_it_and_it_keeps_the_limit() {
     fn with_small_avif<const DECODE_US: u32>(task: &Task, mut outcome: Outcome) -> Option<Outcome> {
         let is_avif = |input: Input| input.to_string().starts_with("avif");
