@@ -116,7 +116,7 @@ pub struct CodedImages {
     quantiser: Quantiser,
     layout: Layout,
     places: Places,
-    /// For each ring, where each image starts in the prefix, and then the end. They count in the coder's [`unit`].
+    /// For each ring, where each image starts in the prefix, and then the end. They count in the coder's [`unit()`].
     starts: Vec<Vec<usize>>,
 }
 

@@ -21,7 +21,7 @@ impl Targets {
         Targets::new(layout, keep, quant, of_cell, |block| block)
     }
 
-    /// As [`crate::place`] has them.
+    /// As [`crate::place()`] has them.
     pub(crate) fn in_planes(layout: Layout, keep: u16, quant: Quantisation) -> Targets {
         let across = layout.grid().width as usize;
         let height = layout.plane(keep).height as usize;
