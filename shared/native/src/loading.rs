@@ -4,7 +4,7 @@
 
 use std::ptr::NonNull;
 
-/// Part of every message about a missing library.
+/// Part of every message about a library that is missing or too old.
 pub(crate) const NAME_THE_FILE: &str = "or name the library's file in";
 
 /// Whether a decoder has failed for this reason because of the installation, and not because of the file.

@@ -171,7 +171,9 @@ pub fn may_be_readable(error: &str, version: u32) -> bool {
         "pixels, but at most",
         "AVIF needs",
     ];
+    // Before version 3, a file was blamed for what an old libheif could not open.
     version < 2 && causes.iter().any(|cause| error.contains(cause))
+        || version < 3 && error.contains("libheif reports")
 }
 
 /// Such numbers were stored as `null`. The infinite logit of a label became a confidence of 1.
@@ -242,4 +244,17 @@ fn has_coarse_masks(stored: &ReleasedRow) -> bool {
             .list("objects")
             .iter()
             .any(|object| object.get("mask").is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_libheif_refused_in_an_earlier_release_is_tried_once_more() {
+        let error = "libheif reports: Invalid input: Unspecified: Too many auxiliary image references";
+        assert!(may_be_readable(error, 2));
+        assert!(!may_be_readable(error, VERSION));
+        assert!(!may_be_readable("it is empty", 2));
+    }
 }

@@ -19,6 +19,8 @@ const LAYOUTS: [c_int; 2] = [10, 11];
 /// The values of `heif_suberror_code` for unknown colour settings. Those are the only warnings that leave all pixels intact.
 const UNKNOWN_COLOURS: [c_int; 3] = [133, 134, 135];
 const WARNINGS_MAX: usize = 8;
+/// The first version that opens all photographs of iOS 18. Earlier ones refuse those whose depth map belongs to an HDR item.
+const ADVISED: (c_int, c_int) = (1, 18);
 
 /// `heif_error`.
 #[derive(Clone, Copy)]
@@ -31,6 +33,8 @@ struct Outcome {
 
 functions! {
     init = heif_init(*mut c_void) -> Outcome;
+    major = heif_get_version_number_major() -> c_int;
+    minor = heif_get_version_number_minor() -> c_int;
     has_decoder = heif_have_decoder_for_format(c_int) -> c_int;
     new_context = heif_context_alloc() -> *mut c_void;
     free_context = heif_context_free(*mut c_void) -> ();
@@ -87,6 +91,18 @@ impl Outcome {
     }
 }
 
+/// With an old library, a file that cannot be opened may be intact. The advice makes [`crate::lacks_library`] true.
+fn with_advice(reason: String, version: (c_int, c_int)) -> String {
+    if version >= ADVISED {
+        return reason;
+    }
+    format!(
+        "{reason}. This is libheif {}.{}, and many photographs of recent iPhones need {}.{} or later; install imgcalc with the extra `heic`, \
+         upgrade libheif, {NAME_THE_FILE} {VARIABLE}",
+        version.0, version.1, ADVISED.0, ADVISED.1
+    )
+}
+
 fn size(height: c_int, width: c_int) -> Size {
     Size {
         height: height.max(0) as u32,
@@ -121,8 +137,11 @@ impl Library {
             let context = Owned::new((self.new_context)(), self.free_context)?;
             // The callers decode several files side by side.
             (self.set_threads)(context.0, 0);
-            (self.parse)(context.0, file.as_ptr(), file.len(), ptr::null()).check()?;
-            (self.primary)(context.0, &mut handle).check()?;
+            let version = ((self.major)(), (self.minor)());
+            (self.parse)(context.0, file.as_ptr(), file.len(), ptr::null())
+                .check()
+                .and_then(|()| (self.primary)(context.0, &mut handle).check())
+                .map_err(|reason| with_advice(reason, version))?;
             Ok(Reader {
                 library: self,
                 handle: Owned::new(handle, self.free_handle)?,
@@ -209,6 +228,27 @@ impl Reader<'_> {
                 ));
             }
             Ok((size, samples))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_old_library_is_blamed_for_a_file_that_it_cannot_open() {
+        let reason = "libheif reports: Too many auxiliary image references";
+        for (version, is_old) in [
+            ((1, 13), true),
+            ((1, 17), true),
+            ((1, 18), false),
+            ((2, 0), false),
+        ] {
+            let message = with_advice(reason.into(), version);
+            assert!(message.starts_with(reason));
+            assert_eq!(crate::lacks_library(&message), is_old, "{message}");
+            assert_eq!(message.contains("need 1.18 or later"), is_old, "{message}");
         }
     }
 }
