@@ -12,6 +12,7 @@ use http::{Method, StatusCode};
 use imgcalc_program::note;
 use imgcalc_shared::dataset::is_name;
 use std::path::PathBuf;
+use std::sync::Once;
 use std::time::Duration;
 
 const HUB: &str = "https://huggingface.co";
@@ -22,6 +23,8 @@ const REDIRECTS_MAX: usize = 10;
 const SILENT_SECONDS_MAX: u64 = 60;
 /// The Hub counts requests in windows of five minutes.
 const WAIT_SECONDS_MAX: u64 = 301;
+const REFUSED_TOKEN: &str =
+    "the Hub refuses your token, which may have expired; run `hf auth login`, or set HF_TOKEN to a new one";
 
 /// The server asks for a pause.
 #[derive(Debug, thiserror::Error)]
@@ -217,8 +220,19 @@ async fn request(
     bail!("it is redirected more than {REDIRECTS_MAX} times")
 }
 
-async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Download> {
+async fn fetch(url: &str, mut token: Option<&str>, bytes_max: u64) -> anyhow::Result<Download> {
+    static WARNING: Once = Once::new();
     let (mut response, mut version) = request(Method::GET, url, token).await?;
+    // The Hub refuses an invalid token even for a model that needs none.
+    if response.status() == StatusCode::UNAUTHORIZED && token.is_some_and(|token| !token.is_empty()) {
+        token = Some("");
+        (response, version) = request(Method::GET, url, token).await?;
+        ensure!(
+            ![StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status()),
+            "{REFUSED_TOKEN}. Without it, the Hub shows no such model, so check the name too"
+        );
+        WARNING.call_once(|| note!("warning: {REFUSED_TOKEN}. Public models are downloaded without it"));
+    }
     let is_answer = response.status().is_success() || response.status() == StatusCode::NOT_FOUND;
     // The Hub's own library asks with HEAD, so some mirrors state the version only there.
     if is_answer && version.is_none() && token.is_some() {

@@ -111,6 +111,24 @@ fn a_download_succeeds_even_if_it_cannot_be_stored() {
 }
 
 #[test]
+fn an_expired_token_blocks_only_the_models_that_need_one() {
+    let refusal = ("401 Unauthorized", "");
+    let weights = ("200 OK\nx-repo-commit: c0ffee\netag: 1", "weights");
+    let (endpoint, requests) = server(&[refusal, weights, refusal, refusal]);
+    let cache = tempfile::tempdir().unwrap();
+    let hub = hub(endpoint, cache.path());
+    assert_eq!(text(&hub, "a/public", "model.bin").unwrap(), "weights");
+    let why = format!("{:#}", hub.download("a/private", "model.bin", 100).unwrap_err());
+    assert!(
+        why.contains("may have expired") && !why.contains("secret"),
+        "{why}"
+    );
+    let requests = requests.join().unwrap();
+    let with_token = Vec::from_iter(requests.iter().map(|request| request.contains("Bearer")));
+    assert_eq!(with_token, [true, false, true, false]);
+}
+
+#[test]
 fn the_pause_comes_from_the_hubs_own_header_first() {
     for (headers, seconds) in [
         (
