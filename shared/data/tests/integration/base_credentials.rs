@@ -4,6 +4,7 @@ use crate::base_support::http::field;
 use crate::base_support::scripted::{Scripted, refusal};
 use crate::base_support::{impatient, offline};
 use imgcalc_data::{Base, Limits};
+use imgcalc_store::base::PageRequest;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -327,6 +328,60 @@ fn the_bucket_goes_into_the_host_name_if_the_settings_say_so() {
         assert!(
             head.starts_with(&format!("GET http://{address}/x/a ")),
             "{more:?}: {head}"
+        );
+    }
+}
+
+#[test]
+fn a_directory_bucket_is_known_by_its_name() {
+    let keys = [
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "hush"),
+        ("AWS_REGION", "us-west-2"),
+    ];
+    let open = |bucket: &str, more: &[(&str, &str)]| {
+        let settings = offline(&[&keys[..], more].concat());
+        Base::open_with(&format!("s3://{bucket}/x"), &settings, impatient()).unwrap()
+    };
+    // Opening sends nothing, and only the library's own settings show where requests would go.
+    for (bucket, host) in [
+        ("a--usw2-az1--x-s3", "a--usw2-az1--x-s3.s3express-usw2-az1"),
+        ("a--usw2-az1--xa-s3", "a--usw2-az1--xa-s3.s3express-usw2-az1"),
+        ("a-x-s3", "s3"),
+    ] {
+        let expected = format!("bucket_endpoint: \"https://{host}.us-west-2.");
+        assert!(format!("{:?}", open(bucket, &[])).contains(&expected), "{bucket}");
+    }
+
+    let store = Scripted::start(|head| {
+        if !head.contains("prefix=x%2Fphotos%2F ") && !head.contains("prefix=x%2Fphotos%2F&")
+            || head.contains("start-after")
+        {
+            return refusal("400 Bad Request", "InvalidRequest", "");
+        }
+        let objects = ["b.jpg", "a.jpg"].map(|name| {
+            format!("<Contents><Key>x/photos/{name}</Key><Size>1</Size><LastModified>2030-01-01T00:00:00Z</LastModified></Contents>")
+        });
+        format!(
+            "200 OK\n\n<ListBucketResult>{}</ListBucketResult>",
+            objects.concat()
+        )
+    });
+    let address = format!("http://{}", store.address);
+    let base = open("a--usw2-az1--x-s3", &[("AWS_ENDPOINT", &address)]);
+    for (prefix, expected) in [
+        ("photos/", &["photos/b.jpg", "photos/a.jpg"][..]),
+        ("photos/a.jpg", &["photos/a.jpg"]),
+    ] {
+        let request = PageRequest {
+            prefix,
+            after: Some("photos/0"),
+            ..PageRequest::default()
+        };
+        let objects = base.list_page(request).unwrap().objects;
+        assert_eq!(
+            Vec::from_iter(objects.iter().map(|(key, _)| key.as_str())),
+            expected
         );
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct Remote {
     pub lister: Box<dyn Lister>,
     /// What the keys of the base start with in its bucket: nothing, or a folder with its slash.
     pub prefix: String,
+    /// Such a bucket of Amazon's lists only whole folders, and only from their start.
+    pub is_directory_bucket: bool,
     pub credentials: Arc<dyn Renew>,
 }
 
@@ -104,6 +106,7 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
                         .split_terminator('/')
                         .flat_map(|name| [name, "/"])
                         .collect(),
+                    is_directory_bucket: cloud == Cloud::S3 && super::s3::zone_of(&place).is_some(),
                     credentials,
                 }),
                 url,

@@ -30,10 +30,11 @@ pub struct Page {
 }
 
 impl Base {
-    /// Disk and memory give all objects with the prefix in one page.
+    /// Disk and memory give all objects with the prefix in one page. So does a directory bucket, unless the prefix is a folder.
     pub fn list_page(&self, request: PageRequest<'_>) -> Result<Page, Failure> {
-        let Some(remote) = &self.inner.remote else {
-            let folder = request.prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let (folder, name) = request.prefix.rsplit_once('/').unwrap_or(("", request.prefix));
+        let remote = self.inner.remote.as_ref();
+        let Some(remote) = remote.filter(|remote| name.is_empty() || !remote.is_directory_bucket) else {
             let mut objects = self.list_versions(folder)?;
             objects.retain(|(key, _)| key.starts_with(request.prefix));
             return Ok(Page { objects, next: None });
@@ -43,7 +44,7 @@ impl Base {
         let options = PaginatedListOptions {
             offset: request
                 .after
-                .filter(|after| !after.is_empty() && request.token.is_none())
+                .filter(|after| !after.is_empty() && request.token.is_none() && !remote.is_directory_bucket)
                 .map(in_bucket),
             page_token: request.token.map(String::from),
             max_keys: request.objects_max,

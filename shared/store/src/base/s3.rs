@@ -18,6 +18,8 @@ const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_EN
 const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 /// Puts the bucket into the host name instead of the path.
 const VIRTUAL: &str = "AWS_VIRTUAL_HOSTED_STYLE_REQUEST";
+/// The endings that Amazon reserves for directory buckets (S3 Express One Zone) and their access points.
+const DIRECTORY_ENDINGS: [&str; 2] = ["--x-s3", "--xa-s3"];
 
 /// Other settings that are addresses.
 const ADDRESSES: [&str; 3] = [
@@ -69,6 +71,9 @@ pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection
         builder = builder
             .with_endpoint(&address)
             .with_virtual_hosted_style_request(with_place.is_some());
+    } else if let Some(zone) = zone_of(target.place) {
+        address = format!("https://{}.s3express-{zone}.{region}.amazonaws.com", target.place);
+        builder = builder.with_s3_express(true);
     }
     let source = match source {
         Some(source) => source,
@@ -84,6 +89,14 @@ pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection
         .with_http_connector(contact);
     let store = builder.with_retry(target.limits.retry()).build().map_err(wrong)?;
     Ok(Connection::new(store, credentials))
+}
+
+/// The zone in the name of a directory bucket, such as `usw2-az1` in `photos--usw2-az1--x-s3`; `None` for any other bucket.
+pub(super) fn zone_of(place: &str) -> Option<&str> {
+    let name = DIRECTORY_ENDINGS
+        .iter()
+        .find_map(|ending| place.strip_suffix(ending))?;
+    Some(name.rsplit_once("--")?.1)
 }
 
 /// The address of the bucket itself, which `endpoint` may already be. `None` for an IP address, which has no names
