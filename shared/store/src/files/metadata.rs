@@ -307,7 +307,9 @@ impl Capture {
             Some(if is_negative { -sum.abs() } else { sum })
         };
         let is = |tag: Tag, letter: char| text(tag).is_some_and(|text| text.starts_with(letter));
-        let is_below = value(Tag::GPSAltitudeRef).and_then(|value| value.get_uint(0)) == Some(1);
+        // Exif 3.0 has two surfaces to measure from, the ellipsoid and the sea, and a value for below each.
+        let reference = value(Tag::GPSAltitudeRef).and_then(|value| value.get_uint(0));
+        let is_below = matches!(reference, Some(1 | 3));
         self.time = self.time.take().or(times.into_iter().find_map(time));
         self.latitude = self
             .latitude
@@ -331,7 +333,27 @@ impl Capture {
 
 #[cfg(test)]
 mod tests {
-    use super::valid_time;
+    use super::*;
+
+    #[test]
+    fn an_altitude_below_either_surface_is_negative() {
+        for (reference, expected) in [(0, 12.5), (1, -12.5), (2, 12.5), (3, -12.5)] {
+            let fields = [
+                (Tag::GPSAltitudeRef, Value::Byte(vec![reference])),
+                (Tag::GPSAltitude, Value::Rational(vec![(25, 2).into()])),
+            ];
+            let fields = fields.map(|(tag, value)| exif::Field {
+                tag,
+                value,
+                ifd_num: In::PRIMARY,
+            });
+            let mut writer = exif::experimental::Writer::new();
+            fields.iter().for_each(|field| writer.push_field(field));
+            let mut file = Cursor::new(Vec::new());
+            writer.write(&mut file, false).unwrap();
+            assert_eq!(Capture::of_exif(file.get_ref()).altitude, Some(expected));
+        }
+    }
 
     #[test]
     fn a_time_is_valid_or_missing() {
