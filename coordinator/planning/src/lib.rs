@@ -6,6 +6,8 @@
 //! uses only those above it. The exceptions are [`methods`] and `released`, which cut across the others: a build holds a method's
 //! settings, an answer shows its findings, and its planner uses [`plan`].
 
+mod amount;
+
 pub mod time_budget;
 
 pub mod limit;

@@ -3,6 +3,7 @@
 //! A multiple means the same on every machine. It becomes a time once the profile is complete, so the plan
 //! stays a pure function of the results.
 
+use crate::amount::{self, Doubt, split_number};
 use serde::{Deserialize, Serialize};
 
 /// The longest inference time that a user allows, per image.
@@ -31,8 +32,22 @@ pub struct References {
     pub fastest_us: Option<f64>,
 }
 
-const EXAMPLES: &str = "use a value such as 200us, 0.5ms, \"0.5x jpeg\" (half the time of JPEG) or \"2x fastest\" \
+const EXAMPLES: &str = "use a value such as 200us, 0.5ms, 1000fps, \"0.5x jpeg\" (half the time of JPEG) or \"2x fastest\" \
                         (twice the time of the fastest format)";
+
+/// The names of each unit of time in lower case, and what makes µs of a number in it.
+type Unit = (&'static [&'static str], fn(f64) -> f64);
+const UNITS: [Unit; 4] = [
+    (&["ns", "nsec", "nanosecond", "nanoseconds"], |ns| ns / 1e3),
+    (
+        &["us", "µs", "\u{3bc}s", "usec", "microsecond", "microseconds"],
+        |us| us,
+    ),
+    (&["ms", "msec", "millisecond", "milliseconds"], |ms| ms * 1e3),
+    (SECOND, |seconds| seconds * 1e6),
+];
+const SECOND: &[&str] = &["s", "sec", "secs", "second", "seconds"];
+const IMAGE: &[&str] = &["image", "images", "img", "imgs", "im", "frame", "frames"];
 
 /// A budget in a spec.
 #[derive(Deserialize)]
@@ -112,36 +127,57 @@ impl TimeBudget {
             TimeBudget::Times(..) => format!("{self} ({us:.1} µs)"),
         }
     }
+}
 
-    fn checked(self) -> Result<TimeBudget, String> {
-        let (TimeBudget::Micros(number) | TimeBudget::Times(number, _)) = self;
-        match number.is_finite() && number > 0.0 {
-            true => Ok(self),
-            false => Err(format!("{self}: a time budget must be above 0")),
-        }
-    }
+/// The two sides of a unit such as `images/s` or `ms per image`.
+fn ratio(unit: &str) -> Option<(&str, &str)> {
+    let (above, below) = ["/", "per ", " a ", " an "]
+        .iter()
+        .find_map(|word| unit.split_once(word))?;
+    Some((above.trim(), below.trim()))
+}
+
+/// Whether a unit in lower case is one of images a second.
+fn is_rate(unit: &str) -> bool {
+    let is_ratio = |(above, below): (&str, &str)| IMAGE.contains(&above) && SECOND.contains(&below);
+    ["fps", "hz"].contains(&unit) || ratio(unit).is_some_and(is_ratio)
 }
 
 impl std::str::FromStr for TimeBudget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<TimeBudget, String> {
-        if let Some(reference) = Reference::named(text.trim()) {
+        let text = &*amount::with_plain_spaces(text);
+        if let Some(reference) = Reference::named(text) {
             return Ok(TimeBudget::Times(1.0, reference));
         }
         let unknown = || format!("{text:?} is not a time; {EXAMPLES}");
-        let (number, unit) = number_and_unit(text).ok_or_else(unknown)?;
-        let name = unit.strip_prefix(['x', '×']).unwrap_or(unit).trim_start();
-        let budget = match (unit, Reference::named(name)) {
-            (_, Some(reference)) => TimeBudget::Times(number, reference),
-            ("", _) => return Err(without_unit(number)),
-            ("us" | "µs" | "\u{3bc}s", _) => TimeBudget::Micros(number),
-            ("ns", _) => TimeBudget::Micros(number / 1e3),
-            ("ms", _) => TimeBudget::Micros(number * 1e3),
-            ("s", _) => TimeBudget::Micros(number * 1e6),
-            _ => return Err(unknown()),
+        let (number, unit) = split_number(text);
+        let unit = &*unit.to_lowercase();
+        let value = |power: u8| amount::value(text, number, power, Doubt::IfRound)?.ok_or_else(unknown);
+        let reference = Reference::named(unit.strip_prefix(['x', '×']).unwrap_or(unit).trim_start());
+        let per_image = ratio(unit).filter(|(_, below)| IMAGE.contains(below));
+        let time_unit = per_image.map_or(unit, |(above, _)| above);
+        let (power, rate_unit) = unit
+            .strip_prefix('k')
+            .map_or((0, unit), |unit| (3, unit.trim_start()));
+        let budget = if let Some(reference) = reference {
+            // Nobody means thousands here, so a point is always a decimal one.
+            TimeBudget::Times(number.parse::<f64>().or_else(|_| value(0))?, reference)
+        } else if let Some((_, to_us)) = UNITS.iter().find(|(names, _)| names.contains(&time_unit)) {
+            TimeBudget::Micros(to_us(value(0)?))
+        } else if is_rate(rate_unit) {
+            TimeBudget::Micros(1e6 / value(power)?)
+        } else if unit.is_empty() {
+            return Err(without_unit(value(0)?));
+        } else {
+            return Err(unknown());
         };
-        budget.checked()
+        let (TimeBudget::Micros(number) | TimeBudget::Times(number, _)) = budget;
+        if !number.is_finite() || number <= 0.0 {
+            return Err(format!("{text}: a time budget must be above 0"));
+        }
+        Ok(budget)
     }
 }
 
@@ -198,6 +234,21 @@ mod tests {
             ("0.5 × jpeg", 150.0, "0.5x jpeg"),
             ("jpeg", 300.0, "1x jpeg"),
             ("2xfastest", 16.0, "2x fastest"),
+            ("0,5x jpeg", 150.0, "0.5x jpeg"),
+            ("1.500x jpeg", 450.0, "1.5x jpeg"),
+            ("200\u{a0}µs", 200.0, "200us"),
+            ("1\u{2009}500\u{202f}\u{3bc}s", 1500.0, "1500us"),
+            ("1,500 microseconds", 1500.0, "1500us"),
+            ("156.250us", 156.25, "156.25us"),
+            ("2 MS/image", 2000.0, "2000us"),
+            ("2 ms per frame", 2000.0, "2000us"),
+            ("1000fps", 1000.0, "1000us"),
+            ("5,000 FPS", 200.0, "200us"),
+            ("1000 images/s", 1000.0, "1000us"),
+            ("250 images per second", 4000.0, "4000us"),
+            ("250 frames a second", 4000.0, "4000us"),
+            ("2k img/sec", 500.0, "500us"),
+            ("50 Hz", 20_000.0, "20000us"),
         ] {
             let budget: TimeBudget = text.parse().unwrap();
             assert_eq!(budget.us(&MEASURED), Some(us), "{text}");
@@ -215,9 +266,35 @@ mod tests {
     }
 
     #[test]
+    fn an_ambiguous_time_is_refused_with_both_ways_to_write_it() {
+        for (text, one, other) in [
+            ("1.000 fps", "1 fps", "1000 fps"),
+            ("1.500 µs", "1.5 µs", "1500 µs"),
+            ("1,5 ms", "1.5 ms", "15 ms"),
+        ] {
+            let why = text.parse::<TimeBudget>().unwrap_err();
+            assert!(why.contains(&format!("write {one:?} or {other:?}")), "{why}");
+        }
+    }
+
+    #[test]
     fn other_strings_and_numbers_are_refused() {
         for text in [
-            "", "us", "-1us", "1 parsec", "1e5us", "..us", "x jpeg", "2x", "2x png", "jpeg/2", "50% jpeg",
+            "",
+            "us",
+            "-1us",
+            "1 parsec",
+            "1e5us",
+            "..us",
+            "x jpeg",
+            "2x",
+            "2x png",
+            "jpeg/2",
+            "50% jpeg",
+            "5m",
+            "1000 images",
+            "60 images/min",
+            "2 ms/batch",
         ] {
             let error = text.parse::<TimeBudget>().unwrap_err();
             assert!(
@@ -225,7 +302,7 @@ mod tests {
                 "{error}"
             );
         }
-        for text in ["0us", "0x jpeg", "0.0x fastest"] {
+        for text in ["0us", "0fps", "0x jpeg", "0.0x fastest"] {
             let error = text.parse::<TimeBudget>().unwrap_err();
             assert!(error.contains("above 0"), "{error}");
         }
