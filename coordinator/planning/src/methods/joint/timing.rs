@@ -145,9 +145,10 @@ impl Timings {
             return Ok(());
         };
         Err(draft.refuse(format!(
-"nothing is within the time of {}: the fastest net and format take {fastest_us:.1} µs. Allow more time",
+            "nothing is within the time of {}: the fastest net and format take {fastest_us:.1} µs. Give a longer --time; or, if \
+             other work has disturbed the machine, run `imgcalc profile measure` to time them again",
             time.with_us(self.limit_us)
-)))
+        )))
     }
 
     /// Times the most promising pair of each kind of net, and corrects the predictions for that kind.

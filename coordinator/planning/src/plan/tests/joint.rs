@@ -410,9 +410,9 @@ fn time_that_a_kill_has_cost_ends_the_searches_only_if_it_is_much() {
 fn what_cannot_be_done_ends_the_build_with_the_reason() {
     let refusal = |mut run: Run| run.finish().refused.unwrap();
     assert!(refusal(Run::new(QUARTER, None)).contains("also needs a budget"));
-    assert!(
-        refusal(Run::new("search.joint.time = '5us'", Some(900.0))).contains("nothing is within the time")
-    );
+    let why = refusal(Run::new("search.joint.time = '5us'", Some(900.0)));
+    let parts = ["nothing is within the time", "--time", "profile measure"];
+    assert!(parts.iter().all(|part| why.contains(part)), "{why}");
     let mut diverging = Run::new(QUARTER, Some(900.0));
     diverging.accuracy = |_| None;
     assert!(refusal(diverging).contains("the last training"));
