@@ -11,6 +11,7 @@ pub(crate) mod members;
 pub(crate) mod model;
 pub(crate) mod named;
 pub(crate) mod named_format;
+pub(crate) mod names;
 pub(crate) mod pools;
 pub(crate) mod protect;
 pub(crate) mod scaling;

@@ -1,6 +1,6 @@
 //! The options that say how a model is run, for `imgcalc find` and `imgcalc nets add`.
 
-use crate::run::worker_program;
+use crate::run::{names, worker_program};
 use anyhow::{Context, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use imgcalc_data::class_names::{self, ClassNames};
@@ -54,15 +54,15 @@ pub(crate) struct ModelArgs {
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     model_output: Option<String>,
     /// The classes in the order of the outputs: names with commas between them, or a file of lines, JSON, YAML or CSV.
-    #[arg(long, value_name = "NAMES", help_heading = HEADING)]
+    #[arg(long, value_name = "NAMES", value_parser = names::list_or_file, help_heading = HEADING)]
     model_classes: Option<String>,
     /// Makes a classifier of a CLIP or SigLIP model: a text for each class, or one file of them.
     ///
     /// The file has a prompt on each line, or the columns `name` and `prompt`, or is JSON or YAML that gives each name one prompt or several.
-    #[arg(long, value_name = "TEXT", num_args = 1.., help_heading = HEADING)]
+    #[arg(long, value_name = "TEXT", num_args = 1.., value_parser = names::list_or_file, help_heading = HEADING)]
     prompts: Vec<String>,
     /// The only classes whose objects count, for a detector, with commas between them [default: all].
-    #[arg(long, value_name = "CLASSES", value_delimiter = ',', help_heading = HEADING)]
+    #[arg(long, value_name = "CLASSES", value_delimiter = ',', value_parser = names::classes, help_heading = HEADING)]
     detect: Vec<String>,
     /// The score from which an object, a label or a classifier's answer counts [default: 0.5; for Ultralytics' detectors, 0.25; for
     /// YOLOX, 0.3; for a classifier, none].
@@ -148,7 +148,7 @@ impl ModelArgs {
         );
         let (prompted, prompts): (Vec<_>, Vec<_>) = self.prompted().context("--prompts")?.into_iter().unzip();
         let names = match &self.model_classes {
-            Some(given) => names(given).context("--model-classes")?,
+            Some(given) => given_names(given).context("--model-classes")?,
             None => ClassNames {
                 in_order: (!prompted.is_empty()).then_some(prompted),
                 by_id: None,
@@ -267,7 +267,7 @@ fn by_channel(text: &str) -> Result<[f64; 3], &'static str> {
     }
 }
 
-fn names(given: &str) -> anyhow::Result<ClassNames> {
+fn given_names(given: &str) -> anyhow::Result<ClassNames> {
     let file = imgcalc_program::arguments::local(given)
         .ok()
         .filter(|file| file.exists() || !given.contains(',') && given.contains(['.', '/']));

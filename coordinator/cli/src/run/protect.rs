@@ -1,5 +1,6 @@
 //! The options that protect a model's classes.
 
+use crate::run::names;
 use imgcalc_client::units::parse_share;
 use imgcalc_planning::spec::ClassList;
 use toml::{Table, Value};
@@ -10,7 +11,7 @@ pub(crate) struct ProtectArgs {
     ///
     /// They are separated by commas; '#3' is output 3. By default, nothing is recommended that loses much of any class, and `none`
     /// turns that off.
-    #[arg(long, value_name = "CLASSES")]
+    #[arg(long, value_name = "CLASSES", value_parser = names::classes)]
     protect: Vec<String>,
     /// The share of the model's answers of each such class that must stay; without --protect, the limit for all classes [default: 80%].
     #[arg(long, value_parser = parse_share, value_name = "SHARE")]

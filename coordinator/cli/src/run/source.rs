@@ -1,5 +1,6 @@
 //! The arguments that name a source of images and say how to read it.
 
+use crate::run::names;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use imgcalc_data::import::{Labels, Options};
 use imgcalc_program::arguments;
@@ -56,10 +57,10 @@ pub(crate) struct SourceArgs {
     #[arg(long, conflicts_with_all = ["labels", "class_level", "box_format", "no_labels", "label_column", "file_column", "split_column", "group_column"], help_heading = HEADING)]
     boxes: bool,
     /// Names for classes that are numbers, separated by commas, lowest first.
-    #[arg(long, value_name = "A,B,…", value_delimiter = ',', help_heading = HEADING)]
+    #[arg(long, value_name = "A,B,…", value_delimiter = ',', value_parser = names::classes, help_heading = HEADING)]
     classes: Vec<String>,
     /// All classes in the order of their labels, or `alphabetical` for that of torchvision's ImageFolder [default: as the source states it, or with 2 before 10].
-    #[arg(long, value_name = "A,B,…", value_delimiter = ',', conflicts_with_all = ["no_labels", "classes"], help_heading = HEADING)]
+    #[arg(long, value_name = "A,B,…", value_delimiter = ',', value_parser = names::classes, conflicts_with_all = ["no_labels", "classes"], help_heading = HEADING)]
     class_order: Vec<String>,
     /// If the folder contains several IDX datasets, the one whose file names have this prefix, for example emnist-letters.
     #[arg(long, help_heading = HEADING)]

@@ -25,6 +25,10 @@ pub(crate) fn add_weights(
     advice: &str,
     stderr: Stdio,
 ) -> anyhow::Result<WeightsFacts> {
+    // Messages quote the source, and a URL may hold a secret.
+    if source.contains("://") {
+        imgcalc_program::arguments::local(source).map_err(|why| anyhow::anyhow!("--weights: {why}"))?;
+    }
     let name = name_of(net.name(), source);
     if let Ok(facts) = nets::weights_by_name(base, &name)
         && !Path::new(source).exists()

@@ -204,3 +204,41 @@ fn ctrl_c_ends_the_worker_program_too() {
         std::thread::sleep(Duration::from_millis(5));
     }
 }
+
+#[test]
+fn a_url_passes_for_no_name_and_its_secret_is_not_printed() {
+    let predict = ["predict", "absent", "--model=absent.onnx", "--out=absent.txt"];
+    let import = ["data", "import", "absent"];
+    let stderr = |command: &[&str], option: &str, value: &str| {
+        String::from_utf8(tool(&[command, &[option, value]].concat()).stderr).unwrap()
+    };
+    for (command, option) in [
+        (&predict[..], "--model-classes"),
+        (&predict, "--prompts"),
+        (&predict, "--detect"),
+        (&predict, "--protect"),
+        (&import, "--classes"),
+        (&import, "--class-order"),
+    ] {
+        for url in [
+            "s3://key:hush@bucket/names.txt",
+            "https://host.invalid/names?token=hush",
+        ] {
+            let why = stderr(command, option, url);
+            assert!(why.contains("it is a URL") && !why.contains("hush"), "{why}");
+        }
+    }
+    for (option, value, is_refused) in [
+        ("--model-classes", "gs://bucket/names.txt", true),
+        ("--model-classes", "file:///me@home/names.txt", false),
+        (
+            "--model-classes",
+            "http://terms.invalid/cat,http://terms.invalid/dog",
+            false,
+        ),
+        ("--prompts", "a screenshot of https://host.invalid/?a", false),
+    ] {
+        let why = stderr(&predict, option, value);
+        assert_eq!(why.contains("it is a URL"), is_refused, "{why}");
+    }
+}

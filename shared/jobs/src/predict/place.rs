@@ -122,7 +122,7 @@ impl Place {
         })
     }
 
-    /// A value of `--out` for messages, without any secret in it.
+    /// A path or URL from the user, for messages, without any secret in it.
     pub fn shown(text: &str) -> String {
         printable(without_secret_in_url(text))
     }

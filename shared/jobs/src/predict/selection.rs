@@ -4,6 +4,7 @@
 mod list;
 mod sample;
 
+use super::Place;
 use super::source::{Listed, Source};
 use crate::pass;
 use anyhow::anyhow;
@@ -63,7 +64,7 @@ impl Selection {
                 .below(text.trim_end_matches('/'))
                 .filter(|path| !path.is_empty());
             let path =
-                path.ok_or_else(|| anyhow!("--exclude {} is not below the source", printable(text)))?;
+                path.ok_or_else(|| anyhow!("--exclude {} is not below the source", Place::shown(text)))?;
             let is_anchored = text.trim_end_matches('/').contains('/');
             // A folder may be called `photos [old]`.
             let path = if roots.has(&path) {

@@ -1,6 +1,7 @@
 //! Reads the file of `--files`: paths on lines, as `find` and `ls` write them, or a table with a column of them.
 
 use crate::pass::listing::Root;
+use crate::predict::Place;
 use crate::predict::source::Source;
 use anyhow::{Context, ensure};
 use imgcalc_data::files::local_files;
@@ -78,7 +79,7 @@ pub(super) fn read(file: &Path, roots: &Roots) -> anyhow::Result<Vec<String>> {
             let path = roots.below(&line).with_context(|| {
                 format!(
                     "{:.200} is not below the source; write paths from the source on, such as north/1.jpg",
-                    printable(&line)
+                    Place::shown(&line)
                 )
             })?;
             paths.push(composed(&printable(path)).into_owned());

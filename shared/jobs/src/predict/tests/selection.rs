@@ -72,6 +72,10 @@ fn a_list_may_spell_its_paths_in_any_usual_way() {
     for (list, reason) in [
         ("../other/1.jpg", "not below"),
         ("/other/1.jpg", "not below"),
+        (
+            "s3://key:hush@bucket/1.jpg?hush",
+            "s3://bucket/1.jpg is not below",
+        ),
         ("\n", "no file"),
         ("x.jpg", "no image"),
     ] {
@@ -79,6 +83,9 @@ fn a_list_may_spell_its_paths_in_any_usual_way() {
         let error = bench.run("t.csv").unwrap_err();
         assert!(format!("{error:#}").contains(reason), "{list:?}: {error:#}");
     }
+    bench.choice = (None, &["s3://key:hush@bucket/raw"], None);
+    let error = bench.run("t.csv").unwrap_err().to_string();
+    assert_eq!(error, "--exclude s3://bucket/raw is not below the source");
 }
 
 #[test]
