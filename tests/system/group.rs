@@ -98,6 +98,12 @@ fn status_and_logs_continue_after_the_leader_is_killed() {
     assert!(group.status()["worker_seconds_total"].as_f64() > Some(0.0));
     assert!(within(PATIENCE, || group.status()["group_warning"].is_null()));
     group.kill_coordinator(leader);
+    let members = group.ask(&["peers", "list", "--json"]).json()["members"].take();
+    let mut all = members.as_array().expect("members").iter();
+    let killed = all
+        .find(|member| member["id"] == leader)
+        .expect("it is still a member");
+    assert_eq!(killed["leads"], false, "{members}");
     let after = attempts_in(&group.status());
     assert_never_repeated(&before, &after);
     let warning = format!(

@@ -98,7 +98,8 @@ pub(crate) async fn change(group: &LeaderClient, steps: Vec<Step>) -> Result<(),
     Ok(())
 }
 
-/// The members as the leader sees them or, without a leader, as the first peer to respond sees them.
+/// The members as the leader sees them. If no leader responds, they are as the first other peer sees them, and none leads: that peer
+/// learns only some time later that its leader has died.
 pub(crate) async fn leaders_view(group: &LeaderClient) -> anyhow::Result<Members> {
     let mut last = None;
     let mut seen: Option<Members> = None;
@@ -126,7 +127,10 @@ pub(crate) async fn leaders_view(group: &LeaderClient) -> anyhow::Result<Members
         }
     }
     match (seen, last) {
-        (Some(members), _) => Ok(members),
+        (Some(mut members), _) => {
+            members.members.iter_mut().for_each(|member| member.leads = false);
+            Ok(members)
+        }
         (None, Some(error)) => Err(error.context("no coordinator is responding")),
         (None, None) => anyhow::bail!("no coordinator address was given"),
     }

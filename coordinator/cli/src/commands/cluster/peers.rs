@@ -43,6 +43,11 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         Verb::List { output } => {
             let members = leaders_view(&group).await?;
             output.print(&members, table)?;
+            if !has_leader(&members) {
+                note!(
+                    "no leader is known; an election takes some seconds, and needs a majority of the voters"
+                );
+            }
             if members.changing {
                 note!("a membership change is in progress");
             }
@@ -57,11 +62,16 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     Ok(())
 }
 
+fn has_leader(members: &Members) -> bool {
+    members.members.iter().any(|member| member.leads)
+}
+
 fn table(members: &Members) -> Table {
     let row = |member: &MemberView| {
         let status = match (member.leads, member.votes) {
             (true, _) => "leads",
-            (false, true) => "follows",
+            (false, true) if has_leader(members) => "follows",
+            (false, true) => "votes",
             (false, false) => "learns",
         };
         let heard = match member.heard {
