@@ -240,6 +240,6 @@ impl Run {
         self.request.limits.is_some()
             && !snapshot.facts.has_had_census
             && snapshot.catalog.open().next().is_some()
-            && snapshot.catalog.changes().has_orphans
+            && (snapshot.catalog.changes().has_orphans || self.has_lost_rows(snapshot, &snapshot.catalog))
     }
 }

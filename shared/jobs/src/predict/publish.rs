@@ -323,14 +323,14 @@ impl Run {
         })
     }
 
-    fn has_lost_rows(&self, snapshot: &Snapshot, catalog: &Catalog) -> bool {
+    /// Whether images that were answered under this run's limits had gone at the end of a run, and have not turned up since.
+    pub(super) fn has_lost_rows(&self, snapshot: &Snapshot, catalog: &Catalog) -> bool {
         let rounds = snapshot.history.rounds_for(self.request.decision);
         let rounds = HashSet::<u64>::from_iter(
             rounds
                 .filter(|ended| ended.round.limits == self.request.limits)
                 .map(|ended| ended.id),
         );
-        let shown = HashSet::<&str>::from_iter(slices(catalog, 0..u64::MAX).into_iter().map(|(key, _)| key));
         let mut balance = 0u64;
         for file in &catalog.files {
             for (_, sums) in file
@@ -339,7 +339,8 @@ impl Run {
                 .iter()
                 .filter(|(round, _)| rounds.contains(round))
             {
-                let rest = if shown.contains(&*file.key) {
+                // A file whose rows have all left the table has no results.
+                let rest = if file.contents.results > 0 {
                     sums.moved.wrapping_neg()
                 } else {
                     sums.in_place

@@ -221,3 +221,43 @@ fn files_of_one_length_and_time_keep_their_answers_when_they_are_renumbered() {
         "{table}"
     );
 }
+
+#[test]
+fn no_image_of_a_renamed_folder_reaches_a_net() {
+    for has_student in [false, true] {
+        let mut random = Random::new(2, "folders");
+        let mut bench = Bench::new(&[]);
+        if has_student {
+            bench.stage = cascade();
+            bench.limits = Some(Digest::of(b"5"));
+        }
+        // The last two are free.
+        let mut folders = ["b", "d/e", "f", "a", "z"];
+        for number in 0..36 {
+            let text = format!("{} {number}", WORDS[number % 5]);
+            bench.put(&format!("{}/{number}.jpg", folders[number % 3]), text.as_bytes());
+        }
+        bench.summary();
+        for day in 0..12 {
+            let from = random.below(3) as usize;
+            let to = 3 + random.below(2) as usize;
+            bench.rename(&format!("source/{}", folders[from]), "away");
+            // A run may fall between the two halves of a move.
+            if day % 3 == 2 {
+                assert_eq!((bench.summary().counts.rows, bench.asked()), (24, 0));
+            }
+            bench.rename("away", &format!("source/{}", folders[to]));
+            folders.swap(from, to);
+            let summary = bench.summary();
+            assert_eq!(
+                (
+                    summary.counts.rows,
+                    bench.asked(),
+                    has_student && summary.has_lost_rows
+                ),
+                (36, 0, false),
+                "day {day}, {has_student}"
+            );
+        }
+    }
+}
