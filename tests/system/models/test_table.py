@@ -65,6 +65,11 @@ def test_a_classifier_s_table_has_its_answers_and_the_reasons_of_bad_files():
     assert "with 0 from this run" in run(f"predict photos {MODEL} --out t.csv").stdout
     with pytest.raises(imgcalc.PredictError, match="other preprocessing"):
         imgcalc.predict("photos", model="model.onnx", out="t.csv", **options | {"filter": "bicubic"})
+    stored = {file: file.read_bytes() for file in Path(".t.csv.imgcalc/models").rglob("*") if file.is_file()}
+    save(torch.nn.Sequential(module, torch.nn.Softmax(1)))
+    assert "another model" in run(f"predict photos {MODEL} --out t.csv", fails=True).stderr
+    assert {file: file.read_bytes() for file in Path(".t.csv.imgcalc/models").rglob("*") if file.is_file()} == stored
+    save(module)
     assert "COCO" in run(f"predict photos {MODEL} --out t.json", fails=True).stderr and not Path(".t.json.imgcalc").exists()
     Path("own/.imgcalc").mkdir(parents=True)
     Path("own/.imgcalc/mine").write_text("hello")

@@ -100,11 +100,16 @@ pub fn model_names(base: &Base) -> Result<Vec<String>, Failure> {
     base.names(MODEL_NAMES)
 }
 
-/// Like [`publish_script`], for a model.
+/// Like [`publish_script`], for a model. An intact file that this name already refers to is not written again; the name has kept it
+/// from being deleted as unused.
 pub fn publish_model(base: &Base, name: &str, facts: &ModelFacts, bytes: Bytes) -> Result<(), Failure> {
     check_name(name)?;
     check_replaceable(base, &model_name_key(name), ModelFacts::from_bytes)?;
-    base.put(&model_key(&facts.model.digest), bytes)?;
+    let digest = &facts.model.digest;
+    let is_named = model_by_name(base, name).is_ok_and(|known| known.model.digest == *digest);
+    if !is_named || load_model(base, digest).is_err() {
+        base.put(&model_key(digest), bytes)?;
+    }
     base.put(&model_name_key(name), facts.to_bytes()).map(drop)
 }
 

@@ -5,6 +5,7 @@
 use super::ReleasedTable;
 use crate::pass;
 use crate::predict::history::KEYS;
+use crate::predict::known_nets::PACKAGES;
 use crate::predict::{Correction, Nets, Request, identity_of_package, stored};
 use imgcalc_data::{Base, nets};
 use imgcalc_shared::dataset::ObjectRef;
@@ -77,7 +78,7 @@ impl StoredNets {
                 nets::model_by_name(base, &name).map_err(Into::into),
             )?);
         }
-        for (key, bytes) in base.list("packages")? {
+        for (key, bytes) in base.list(PACKAGES)? {
             if let Ok(digest) = key.trim_start_matches("packages/").parse() {
                 found.packages.push(ObjectRef { key, bytes, digest });
             }

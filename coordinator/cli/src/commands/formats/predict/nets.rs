@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use imgcalc_data::{Base, hub, local_files};
 use imgcalc_infer::steps;
 use imgcalc_jobs::convert::Converted;
-use imgcalc_jobs::predict::{Nets, store_frozen_net};
+use imgcalc_jobs::predict::{Nets, store_frozen_net, store_package};
 use imgcalc_planning::job::prediction::{Faster, Method};
 use imgcalc_planning::methods::model::ModelSetup;
 use imgcalc_planning::methods::students::predict::{Limits, NO_STUDENTS};
@@ -83,7 +83,7 @@ impl Answerer {
         let files = [last]
             .into_iter()
             .chain(early)
-            .map(|file| base.put_content("packages", file));
+            .map(|file| store_package(base, file));
         let files: Vec<_> = files.collect::<Result<_, _>>()?;
         Ok(Answerer {
             identity: identity::of_package(base, &files)?,

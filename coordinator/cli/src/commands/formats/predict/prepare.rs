@@ -10,8 +10,8 @@ use anyhow::{Context, bail, ensure};
 use imgcalc_data::Base;
 use imgcalc_jobs::convert::Converted;
 use imgcalc_jobs::predict::{
-    CocoLabels, Listed, NONE_CHOSEN, Place, Request, Run, Selection, Source, TableLock, adopt_features,
-    choose_sibling,
+    CocoLabels, KnownNets, Listed, NONE_CHOSEN, Place, Request, Run, Selection, Source, TableLock,
+    adopt_features, choose_sibling,
 };
 use imgcalc_planning::job::JobKind;
 use imgcalc_planning::job::prediction::Prediction;
@@ -91,6 +91,15 @@ impl Prepared {
             wait_for_group(&base, place)?;
         }
         let started = Instant::now();
+        let known_nets = KnownNets::of(&base)?;
+        let tidy = |_: &anyhow::Error| {
+            if let Err(why) = known_nets.restore(&base) {
+                note!("warning: a copy of the refused model may stay in the table's hidden folder: {why:#}");
+            }
+            if is_new {
+                Place::tidy(&base);
+            }
+        };
         let checked = Answerer::open(arguments, &base, images, columns.as_ref()).and_then(|answerer| {
             arguments.check_model(&answerer, place)?;
             if let Some(columns) = columns.as_ref().filter(|_| is_unlisted) {
@@ -115,10 +124,7 @@ impl Prepared {
                 answerer,
             ))
         });
-        if checked.is_err() && is_new {
-            Place::tidy(&base);
-        }
-        let (labels, mut answerer) = checked?;
+        let (labels, mut answerer) = checked.inspect_err(tidy)?;
         let extras = arguments.extras.get();
         if extras.exif && columns.is_some() {
             note!("warning: the files are read, and not the columns, because those have no EXIF data");
@@ -142,7 +148,7 @@ impl Prepared {
             earlier: answerer.identity.earlier.clone(),
         };
         request.earlier.limits = limits.map(identity::released_limits).unwrap_or_default();
-        request.check(&base)?;
+        request.check(&base).inspect_err(tidy)?;
 
         let mut places = vec![request.source.clone()];
         places.extend(place.worker_places());
