@@ -18,6 +18,8 @@ use serde::{Deserialize, Serialize};
 const IDLE_FACTOR: f64 = 1.25;
 /// That expectation weighs as much as the experience from this share of the budget.
 const EXPECTATION_SHARE: f64 = 0.25;
+/// Number of workers that the last trainings and the test of a search keep busy. The others on their machine are billed too.
+const LAST_WORKERS: f64 = 2.0;
 
 /// A raise divides the budget of a joint search anew if it leaves this many times as much as any grant before it. Smaller ones
 /// train its winner further.
@@ -35,6 +37,9 @@ pub struct Spending {
     pub price: Option<f64>,
     /// Worker seconds after the answer, such as for `deploy`. They are outside the budget, and not part of `seconds`.
     pub seconds_after_answer: f64,
+    /// The most workers that are billed together. Only the leader's decisions need it; 0 means one.
+    #[serde(skip)]
+    pub workers_per_machine: u16,
 }
 
 impl Spending {
@@ -51,13 +56,18 @@ impl Spending {
         }
     }
 
-    /// What a second of work is expected to take from the limit.
+    /// What a second of work is expected to take from the limit. On whole machines, that is never less than what it takes at the
+    /// end of a search, so that a reserve pays for that end however busy the workers have been.
     pub fn cost_of_second(&self) -> f64 {
         match self.limit.zip(self.price) {
             Some((limit, price)) if limit.is_money() => {
                 let expected_money = EXPECTATION_SHARE * limit.amount;
-                let expected_seconds = expected_money / (IDLE_FACTOR * price / 3600.0);
-                (self.spent() + expected_money) / (self.seconds + expected_seconds)
+                let expected = IDLE_FACTOR * price / 3600.0;
+                let learned = (self.spent() + expected_money) / (self.seconds + expected_money / expected);
+                match self.workers_per_machine {
+                    0 | 1 => learned,
+                    workers => learned.max(expected * f64::from(workers) / LAST_WORKERS),
+                }
             }
             _ => 1.0,
         }
@@ -85,6 +95,24 @@ impl Spending {
             after,
             cost_of_second: raised.cost_of_second(),
             ..limit.into()
+        })
+    }
+
+    /// Like [`Spending::grant`], for this search. A method that keeps an answer counts its idle workers itself, so money buys it the seconds for
+    /// which workers are held.
+    pub fn grant_to(&self, build: &Build, limit: Limit, after: u64) -> Result<Grant, String> {
+        let grant = self.grant(limit, after)?;
+        let Some(price) = self
+            .price
+            .filter(|_| limit.is_money() && build.facts().keeps_answer)
+        else {
+            return Ok(grant);
+        };
+        let cost_of_second = IDLE_FACTOR * price / 3600.0;
+        Ok(Grant {
+            seconds: grant.seconds * grant.cost_of_second / cost_of_second,
+            cost_of_second,
+            ..grant
         })
     }
 }
@@ -159,5 +187,48 @@ pub fn refusal(build: &Build, least: Option<Limit>) -> String {
             "a budget of {limit} is too small: it did not pay for the first timings. `imgcalc plan` estimates the whole \
              build; run the command again with a larger --budget"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::testing;
+
+    /// A worker costs 1 per second, and all eight of a machine have been busy.
+    fn on_a_whole_machine() -> Spending {
+        Spending {
+            limit: Some("2000USD".parse().unwrap()),
+            seconds: 1000.0,
+            money: Some(1000.0),
+            price: Some(3600.0),
+            workers_per_machine: 8,
+            ..Spending::default()
+        }
+    }
+
+    #[test]
+    fn the_rest_of_the_money_pays_for_two_trainings_that_keep_a_whole_machine() {
+        let spending = on_a_whole_machine();
+        let grant = spending
+            .grant_to(&testing::build(), spending.limit.unwrap(), 0)
+            .unwrap();
+        assert_eq!(spending.seconds_left(), Some(grant.seconds));
+        let cost = 8.0 * grant.seconds / 2.0;
+        assert!((700.0..1000.0).contains(&cost), "{cost}");
+    }
+
+    #[test]
+    fn a_tournament_buys_the_time_of_all_workers_however_many_were_idle() {
+        let mut build = testing::build();
+        build.tournament = Some(Default::default());
+        for seconds in [100.0, 1000.0] {
+            let spending = Spending {
+                seconds,
+                ..on_a_whole_machine()
+            };
+            let grant = spending.grant_to(&build, spending.limit.unwrap(), 0).unwrap();
+            assert!((grant.seconds - 1000.0 / IDLE_FACTOR).abs() < 1e-6, "{grant:?}");
+        }
     }
 }

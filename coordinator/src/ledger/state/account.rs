@@ -19,7 +19,7 @@ pub struct Account {
     pub reading: Reading,
 }
 
-/// What the leader has last recorded about a running build.
+/// What the leader has last recorded about a build.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Reading {
@@ -86,6 +86,7 @@ impl State {
             money: account.reading.price.map(|_| account.reading.money),
             price: account.reading.price,
             seconds_after_answer: account.worked_after_answer_ms as f64 / 1e3,
+            ..Spending::default()
         }
     }
 
