@@ -12,7 +12,9 @@ boto3, which reads the region and the keys in the same way as the AWS CLI.
 With `--pools`, the worker's credentials travel in the instance's user data; otherwise the image must contain them.
 """
 
+import re
 import shlex
+from datetime import datetime
 from pathlib import Path
 
 import boto3
@@ -56,6 +58,12 @@ def workers():
         name = next(tag["Value"] for tag in instance["Tags"] if tag["Key"] == TAG)
         reason = instance.get("StateReason", {}).get("Code", "")
         state = "preempted" if "Spot" in reason else STATES.get(instance["State"]["Name"], "ended")
+        # EC2 names the time of an end only in a sentence, and not always.
+        end = re.search(r"\((\d{4}-\S+ \S+) (?:GMT|UTC)\)", instance.get("StateTransitionReason", ""))
+        if state == "running":
+            state += f"@{instance['LaunchTime'].timestamp():.0f}"
+        elif state != "queued" and end:
+            state += f"@{datetime.fromisoformat(end[1] + '+00:00').timestamp():.0f}"
         yield name, state, reason
 
 

@@ -47,7 +47,7 @@ FAILURES = {
 }
 # Without a scaler, a machine deletes itself this long after its job has ended. Until then, `list` can read the job's log.
 IDLE_MINUTES = 5
-# The scaler sets no limit for queued workers, but a machine in setup costs money.
+# The scaler sets no limit for a machine in setup, which costs money.
 SETUP_MINUTES_MAX = 30
 LIST_ENDED_SECONDS = 3600
 # The scaler allows 2 minutes for a call, and stops workers one after another.
@@ -163,7 +163,7 @@ def update(worker: Worker, launch: Any, cluster: Any, job: str | None) -> None:
     # The scaler stops a running worker that stays silent, so that is the safe guess once nothing else is known.
     is_overdue = not launch or now - (launch.finished_at or now) > SETUP_MINUTES_MAX * 60
     if launch and launch.status not in FINISHED:
-        worker.reason = plain(launch.status_msg or "")
+        worker.state, worker.reason = "queued" if is_gone else "setup", plain(launch.status_msg or "")
     elif is_gone and now - worker.spot_at < IDLE_MINUTES * 60:
         # SkyPilot does not say why a machine has gone, but this one cannot have deleted itself yet.
         worker.end("", "preempted")
@@ -182,7 +182,7 @@ def update(worker: Worker, launch: Any, cluster: Any, job: str | None) -> None:
     elif now - (launch.finished_at if launch else cluster.launched_at) > SETUP_MINUTES_MAX * 60:
         worker.end(f"its setup took over {SETUP_MINUTES_MAX} minutes: {log(worker.name)}")
     else:
-        worker.state, worker.reason = "queued", "its setup is running" if job else "its machine does not answer"
+        worker.state, worker.reason = "setup", "its setup is running" if job else "its machine does not answer"
 
 
 def delete(worker: Worker, down: Any) -> str:
@@ -229,7 +229,7 @@ def workers() -> Iterator[tuple[str, str, str]]:
         yield worker.name, worker.state, worker.reason + warning
     # These may be workers of a scaler on another machine, or no workers at all.
     for name, cluster in clusters.items():
-        yield name, {"INIT": "queued", "UP": "running"}.get(cluster.status.value, "ended"), ""
+        yield name, {"INIT": "setup", "UP": "running"}.get(cluster.status.value, "ended"), ""
 
 
 def stop(name: str) -> None:

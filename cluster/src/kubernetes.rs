@@ -204,6 +204,8 @@ fn extend(list: &mut Value, more: impl IntoIterator<Item = Value>) {
 fn listed_job(job: &Value, pods: &[&Value]) -> Listed {
     let name = job["metadata"]["name"].as_str().unwrap_or_default().to_string();
     let has = |kind: &str| condition(job, kind).filter(|condition| condition["status"] == "True");
+    let mut pods = pods.iter();
+    let pod = pods.find(|pod| pod["metadata"]["labels"]["batch.kubernetes.io/job-name"] == *name);
     let state = match (has("Failed"), has("Complete")) {
         (Some(failed), _) if failed["reason"] == "PodFailurePolicy" => WorkerState::Preempted,
         (Some(failed), _) => {
@@ -212,15 +214,31 @@ fn listed_job(job: &Value, pods: &[&Value]) -> Listed {
         }
         (None, Some(_)) => WorkerState::Ended(format!("it exited; see `kubectl logs job/{name}`")),
         (None, None) if job["status"]["ready"].as_u64() > Some(0) => WorkerState::Running,
-        (None, None) => {
-            let mut pods = pods.iter();
-            let pod = pods.find(|pod| pod["metadata"]["labels"]["batch.kubernetes.io/job-name"] == *name);
+        (None, None) => match pod {
+            Some(pod) if pod["spec"]["nodeName"].is_string() => WorkerState::SettingUp(obstacle(pod)),
+            Some(pod) => WorkerState::Queued(obstacle(pod)),
             // A quota or Kueue can keep a Job from getting its pod.
-            let no_pod = || format!("it has no pod yet; see `kubectl describe job/{name}`");
-            WorkerState::Queued(pod.map_or_else(no_pod, |pod| obstacle(pod)))
-        }
+            None => WorkerState::Queued(format!("it has no pod yet; see `kubectl describe job/{name}`")),
+        },
     };
-    Listed { name, state }
+    let since = match has("Failed").or(has("Complete")) {
+        Some(end) => Some(end),
+        None => pod.and_then(|pod| condition(pod, "PodScheduled")),
+    };
+    let since_ms = since
+        .filter(|condition| condition["status"] == "True")
+        .and_then(changed_at_ms);
+    Listed {
+        name,
+        state,
+        since_ms,
+    }
+}
+
+/// When a condition got its status, in milliseconds since 1970.
+fn changed_at_ms(condition: &Value) -> Option<u64> {
+    let time = humantime::parse_rfc3339(condition["lastTransitionTime"].as_str()?).ok()?;
+    Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64)
 }
 
 /// Why a pod has not started, as reported by Kubernetes; empty if no reason is given.
@@ -251,6 +269,35 @@ mod tests {
         let command = kubernetes.kubectl(&["get", "jobs"]);
         let arguments: Vec<_> = command.get_args().collect();
         assert_eq!(arguments, ["get", "jobs", "--namespace=vision"]);
+    }
+
+    #[test]
+    fn a_pod_is_billed_from_when_it_has_a_node_until_its_job_ends() {
+        let condition = |kind: &str, status: &str, second: u8| {
+            let time = format!("1970-01-01T00:00:{second:02}Z");
+            json!([{ "type": kind, "status": status, "lastTransitionTime": time }])
+        };
+        let listed = |of_job: Value, node: Value, of_pod: Value| {
+            let job = json!({ "metadata": { "name": "a" }, "status": { "conditions": of_job } });
+            let pod = json!({
+                "metadata": { "labels": { "batch.kubernetes.io/job-name": "a" } },
+                "spec": { "nodeName": node },
+                "status": { "conditions": of_pod },
+            });
+            let listed = listed_job(&job, &[&pod]);
+            (listed.state, listed.since_ms)
+        };
+        let scheduled = condition("PodScheduled", "True", 7);
+        assert_eq!(
+            listed(Value::Null, Value::Null, condition("PodScheduled", "False", 5)),
+            (WorkerState::Queued(String::new()), None)
+        );
+        assert_eq!(
+            listed(Value::Null, json!("node"), scheduled.clone()),
+            (WorkerState::SettingUp(String::new()), Some(7_000))
+        );
+        let (state, since_ms) = listed(condition("Complete", "True", 9), json!("node"), scheduled);
+        assert_eq!((state.has_ended(), since_ms), (true, Some(9_000)));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use crate::command::quoted;
 use crate::provider::KEPT;
 use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::os::unix::process::CommandExt;
@@ -38,6 +38,12 @@ impl Local {
             logs,
             children: BTreeMap::new(),
         }
+    }
+
+    /// The id of a worker's process, unless that has exited: its id may then be reused.
+    fn running(&mut self, name: &str) -> Option<Pid> {
+        let child = &mut self.children.get_mut(name)?.child;
+        matches!(child.try_wait(), Ok(None)).then(|| Pid::from_child(child))
     }
 
     /// The lowest turn that no running worker has.
@@ -105,6 +111,7 @@ impl Provider for Local {
             listed.push(Listed {
                 name: name.clone(),
                 state,
+                since_ms: None,
             });
             ended_at.is_none_or(|ended_at| ended_at.elapsed() < KEPT)
         });
@@ -112,11 +119,15 @@ impl Provider for Local {
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {
-        // Once a process has exited, its id may be reused.
-        if let Some(Started { child, .. }) = self.children.get_mut(name)
-            && matches!(child.try_wait(), Ok(None))
-        {
-            let _ = kill_process(Pid::from_child(child), Signal::TERM);
+        if let Some(pid) = self.running(name) {
+            let _ = kill_process(pid, Signal::TERM);
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self, name: &str) -> Result<(), ClusterError> {
+        if let Some(pid) = self.running(name) {
+            let _ = kill_process_group(pid, Signal::KILL);
         }
         Ok(())
     }

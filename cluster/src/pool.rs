@@ -73,7 +73,9 @@ impl Pool {
                 State::StartedAt(since) => {
                     let how = match listed.iter().find(|listed| listed.name == worker) {
                         Some(listed) => match &listed.state {
-                            WorkerState::Queued(_) | WorkerState::Running => continue,
+                            WorkerState::Queued(_) | WorkerState::SettingUp(_) | WorkerState::Running => {
+                                continue;
+                            }
                             WorkerState::Ended(how) => how.clone(),
                             WorkerState::Preempted => "the machine was pre-empted".to_string(),
                         },
@@ -117,9 +119,7 @@ impl Pool {
             let left = listed.map_or(self.members.len(), |listed| {
                 let runs = |member: &&Member| {
                     let found = listed.iter().find(|listed| listed.name == member.worker.name);
-                    found.is_some_and(|found| {
-                        matches!(found.state, WorkerState::Queued(_) | WorkerState::Running)
-                    })
+                    found.is_some_and(|found| !found.state.has_ended())
                 };
                 self.members.iter().filter(runs).count()
             });

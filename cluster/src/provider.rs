@@ -8,6 +8,12 @@ use std::time::Duration;
 /// Workers that have ended stay listed for this long, unless the cluster has its own retention period.
 pub(crate) const KEPT: Duration = Duration::from_secs(600);
 
+/// Reads a number of seconds as milliseconds.
+pub(crate) fn ms_of(seconds: &str) -> Option<u64> {
+    let time = Duration::try_from_secs_f64(seconds.parse().ok()?).ok()?;
+    time.as_millis().try_into().ok()
+}
+
 /// Settings for starting a worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Worker {
@@ -65,17 +71,35 @@ impl Worker {
 pub struct Listed {
     pub name: String,
     pub state: WorkerState,
+    /// When it got its machine, or when it ended if it has, in milliseconds since 1970. `None` if the provider does not say.
+    pub since_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerState {
     /// Waiting for a machine. The text is the reason, or empty if the provider gives none.
     Queued(String),
+    /// It has a machine, which is billed, but the worker has not been started yet. The text is as for a queued one.
+    SettingUp(String),
     Running,
     /// How the worker ended, with the location of its log.
     Ended(String),
     /// The machine was pre-empted or failed; the worker is not at fault.
     Preempted,
+}
+
+impl WorkerState {
+    pub fn has_ended(&self) -> bool {
+        matches!(self, WorkerState::Ended(_) | WorkerState::Preempted)
+    }
+
+    /// What the worker is waiting for, if it has not been started yet.
+    pub fn waits_for(&self) -> Option<&str> {
+        match self {
+            WorkerState::Queued(why) | WorkerState::SettingUp(why) => Some(why),
+            WorkerState::Running | WorkerState::Ended(_) | WorkerState::Preempted => None,
+        }
+    }
 }
 
 /// Starts, lists and stops workers at one place.
@@ -95,11 +119,21 @@ pub trait Provider: Send {
         self.list()
     }
 
+    /// How old the answer of the latest [`Provider::list_within`] is by now, if it may have been a repeated one.
+    fn list_age(&self) -> Option<Duration> {
+        None
+    }
+
     /// Cancels a worker that is waiting for a machine, or asks a running one to stop. Does nothing if it has
     /// already ended.
     fn stop(&mut self, name: &str) -> Result<(), ClusterError>;
 
-    /// Cancels a worker that was listed as queued.
+    /// Ends a worker that does not respond. Clusters do that by themselves some time after [`Provider::stop`].
+    fn kill(&mut self, name: &str) -> Result<(), ClusterError> {
+        self.stop(name)
+    }
+
+    /// Cancels a worker that was listed as queued or as setting up.
     fn withdraw(&mut self, name: &str) -> Result<(), ClusterError>;
 
     /// Deletes what the cluster keeps of a worker that has ended.

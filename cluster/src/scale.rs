@@ -2,7 +2,8 @@
 //! workers it needs: pure logic, with no clock or I/O.
 //!
 //! Workers are started for waiting tasks and to reach the minimum. Only workers still waiting for a machine are withdrawn.
-//! Running workers exit on their own after being idle for a while, so no decision made here can interrupt work.
+//! Running workers exit on their own after being idle for a while, so no decision made here can interrupt work. The leader
+//! decides which are lost.
 
 mod claims;
 mod pool;
@@ -13,7 +14,9 @@ mod worker;
 pub use claims::Pools;
 pub use pool::{Coordinators, Pool};
 pub use spec::{PoolSpec, PoolsFile};
-pub use view::{Demand, HoursBudget, ONLOOKER, PoolView, Waiting, allocation_of, pool_of};
+pub use view::{
+    Census, Demand, HoursBudget, MachineLife, ONLOOKER, PoolView, Waiting, allocation_of, pool_of,
+};
 pub use worker::{Scope, Trouble, WorkerView};
 
 use serde::{Deserialize, Serialize};
@@ -62,7 +65,7 @@ pub struct Seen {
     pub idle: usize,
     /// Workers that are running on a machine but have not registered yet.
     pub starting: usize,
-    /// Workers that are waiting for a machine.
+    /// Workers that are waiting for a machine, or for its set-up.
     pub queued: usize,
     /// Workers needed for the waiting tasks: see [`workers_for`].
     pub needed: usize,

@@ -12,7 +12,7 @@ use crate::{ClusterError, Listed, Provider, Worker};
 use site::{Site, Variables};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Runs workers on the nodes of a Slurm cluster. They keep running when this is dropped.
 pub(crate) struct Slurm {
@@ -24,6 +24,8 @@ pub(crate) struct Slurm {
     unlisted: BTreeMap<String, JobId>,
     /// Workers whose jobs were `PENDING` in the last list.
     pending: BTreeSet<String>,
+    /// When Slurm made that list.
+    listed_at: Option<Instant>,
 }
 
 struct JobId {
@@ -59,6 +61,7 @@ impl Slurm {
             arguments,
             unlisted: BTreeMap::new(),
             pending: BTreeSet::new(),
+            listed_at: None,
         }
     }
 
@@ -129,7 +132,8 @@ impl Provider for Slurm {
     }
 
     fn list_within(&mut self, age: Duration) -> Result<Vec<Listed>, ClusterError> {
-        let jobs = queue::jobs(&self.site, age)?;
+        let (jobs, listed_at) = queue::jobs(&self.site, age)?;
+        self.listed_at = Some(listed_at);
         self.pending.clear();
         for job in &jobs {
             self.unlisted.remove(&job.name);
@@ -138,6 +142,10 @@ impl Provider for Slurm {
             }
         }
         Ok(jobs.iter().map(|job| job.listed(&self.logs)).collect())
+    }
+
+    fn list_age(&self) -> Option<Duration> {
+        self.listed_at.map(|at| at.elapsed())
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {

@@ -7,6 +7,7 @@
 
 mod agenda;
 mod attempts;
+mod bill;
 mod budgets;
 mod builds;
 mod classes;
@@ -19,6 +20,7 @@ mod job_display;
 mod jobs;
 mod leases;
 mod logbook;
+mod machines;
 mod maintenance;
 mod outages;
 mod registration;

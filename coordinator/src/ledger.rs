@@ -18,4 +18,7 @@ mod tests;
 pub use command::{Command, Ending, Record, Wanted};
 pub use decision::{Decision, FIRST_FORMAT, FORMAT, Logged};
 pub use effect::Effect;
-pub use state::{Account, Attempt, BuildPhase, BuildState, Reading, State, TaskRecord, TaskState};
+pub use state::{
+    Account, Attempt, BuildPhase, BuildState, Fleet, Machine, Reading, RentedPool, State, TaskRecord,
+    TaskState,
+};

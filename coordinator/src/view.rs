@@ -34,6 +34,9 @@ pub struct BuildView {
     /// Tasks in its plan that were leased or adopted.
     pub attempts: Vec<TaskAttempts>,
     pub running: Vec<RunningAttempt>,
+    /// Workers that hold its tasks, but have stopped reporting. Their attempts are not among the running ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent_workers: Vec<String>,
     /// Number of confirmations of other builds on the same dataset.
     #[serde(default)]
     pub other_looks: usize,
@@ -222,6 +225,7 @@ impl BuildView {
             results: BTreeMap::new(),
             attempts: Vec::new(),
             running,
+            silent_workers: Vec::new(),
             warnings: Warnings::default(),
             spending: state.spending(id),
         };

@@ -52,7 +52,7 @@ fn ec2_instances_are_started_listed_and_ended_by_their_names() {
     let lines: Vec<&str> = listed.lines().map(str::trim).collect();
     assert_eq!(lines.len(), 2, "{listed}");
     assert!(
-        lines[0].starts_with("a-1 ended") && lines[1] == "a-2 running",
+        lines[0].starts_with("a-1 ended@") && lines[1].starts_with("a-2 running@"),
         "{listed}"
     );
 }
@@ -182,16 +182,16 @@ def get(request_id):
     }
 
     #[test]
-    fn a_worker_is_queued_until_its_setup_ends_and_nothing_else_is_printed() {
+    fn a_worker_is_in_setup_from_when_it_has_a_machine_and_nothing_else_is_printed() {
         let sky = Sky::new();
         let launched = "imgcalc-worker --base 's3://a b/c'; down=True after 5";
         assert_eq!(sky.read("launched"), launched);
         for (words, state) in [
             ("PENDING - -", "queued"),
-            ("RUNNING INIT -", "queued"),
-            ("RUNNING UP -", "queued"),
-            ("SUCCEEDED UP unreachable", "queued its machine does not answer"),
-            ("SUCCEEDED UP SETTING_UP", "queued its setup is running"),
+            ("RUNNING INIT -", "setup"),
+            ("RUNNING UP -", "setup"),
+            ("SUCCEEDED UP unreachable", "setup its machine does not answer"),
+            ("SUCCEEDED UP SETTING_UP", "setup its setup is running"),
             ("SUCCEEDED UP RUNNING", "running"),
             ("SUCCEEDED UP unreachable", "running"),
             ("SUCCEEDED INIT RUNNING", "running"),

@@ -78,3 +78,17 @@ fn local_processes_conform() {
         log.is_ok_and(|log| log.ends_with("up\n"))
     });
 }
+
+#[test]
+fn a_local_worker_that_ignores_a_stop_can_be_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = "trap '' TERM; echo up >&2; read -r never";
+    let mut local = Local::new(program(folder.path(), script), folder.path().into());
+    local.start(&worker(1)).unwrap();
+    let log = folder.path().join("local-1.log");
+    wait_until("it is up", || {
+        std::fs::read(&log).is_ok_and(|log| !log.is_empty())
+    });
+    local.kill("local-1").unwrap();
+    wait_until("it has ended", || local.list().unwrap()[0].state.has_ended());
+}

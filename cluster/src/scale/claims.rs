@@ -35,7 +35,7 @@ impl Pools {
                     let reported = Reported {
                         scaler,
                         heard_at_ms: now_ms,
-                        view,
+                        view: PoolView { census: None, ..view },
                     };
                     self.0.insert(reported.view.name.clone(), reported);
                 }

@@ -2,16 +2,17 @@
 
 mod capabilities;
 mod ending;
+mod lives;
 mod roster;
 
 use super::spec::PoolSpec;
 use crate::scale::{Demand, HoursBudget, PoolView, Waiting, WorkerView};
-use crate::{
-    ClusterError, Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker, WorkerState,
-};
+use crate::{ClusterError, Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker};
 use capabilities::Capabilities;
-use imgcalc_program::note;
+use imgcalc_program::{note, now_ms};
+use lives::Lives;
 use roster::{Roster, workers_of};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -27,6 +28,9 @@ pub struct Pool {
     provider: Box<dyn Provider>,
     scaler: Scaler,
     roster: Roster,
+    lives: Lives,
+    /// Lost allocations that are still listed, each with the time at which it was last killed.
+    killed: BTreeMap<String, Duration>,
     /// Registered workers that have exited according to the provider. The leader has not been told yet.
     gone: Vec<String>,
     /// Start of the period in which workers have been waiting for a machine without any of them getting one.
@@ -71,12 +75,15 @@ impl Pool {
             max: spec.max,
             hours_max: spec.hours,
             price: spec.price,
+            workers_per_machine: Some(spec.workers_per_machine).filter(|workers| *workers > 1),
             ..PoolView::default()
         };
         Ok(Pool {
             provider: place.provider()?,
             scaler: Scaler::default(),
             roster: Roster::default(),
+            lives: Lives::default(),
+            killed: BTreeMap::new(),
             gone: Vec::new(),
             queued_since: None,
             unlisted_since: None,
@@ -95,7 +102,23 @@ impl Pool {
     }
 
     pub fn view(&self) -> PoolView {
-        self.view.clone()
+        PoolView {
+            census: self.lives.census(),
+            ..self.view.clone()
+        }
+    }
+
+    /// Records that the leader has the present [`Pool::view`].
+    pub fn reported(&mut self) {
+        self.lives.forget_past(|name| self.roster.awaits(name));
+    }
+
+    /// Lists the workers while no coordinator answers, because their machines are billed all the same.
+    pub fn watch(&mut self, coordinators: &Coordinators) {
+        if self.lives.are_open() {
+            // The next check reports an error that lasts.
+            let _ = self.list(true, coordinators);
+        }
     }
 
     /// Takes the workers that exited without telling the coordinators.
@@ -151,6 +174,7 @@ impl Pool {
             );
             // The other scaler sees what becomes of the workers that this one has started.
             self.roster = Roster::default();
+            self.lives = Lives::default();
             self.list_age = Duration::ZERO;
             return Vec::new();
         }
@@ -183,7 +207,7 @@ impl Pool {
         let mut registered = demand.workers.clone();
         registered.retain(|worker| self.view.owns(&worker.name));
         let is_spent = self.is_spent();
-        let listed = self.list(!registered.is_empty() || !demand.waiting.is_empty());
+        let listed = self.list(!registered.is_empty() || !demand.waiting.is_empty(), coordinators);
         // A worker may register and exit while the provider is preparing its list.
         let mut met = met.lock().unwrap_or_else(PoisonError::into_inner).clone();
         met.retain(|worker| self.view.owns(&worker.name));
@@ -201,15 +225,10 @@ impl Pool {
             }
         };
         self.unlisted_since = None;
-        // Others may use the same provider, even for a pool of the same name.
-        let prefix = self.prefix(coordinators);
-        listed.retain(|listed| self.view.owns(&listed.name) && listed.name.starts_with(&prefix));
-        let has_ended =
-            |listed: &&Listed| matches!(listed.state, WorkerState::Ended(_) | WorkerState::Preempted);
-        if self.roster.is_empty() && listed.iter().all(|listed| has_ended(&listed)) {
+        if self.roster.is_empty() && listed.iter().all(|listed| listed.state.has_ended()) {
             self.list_age = Duration::MAX;
         }
-        let ended = listed.iter().filter(has_ended);
+        let ended = listed.iter().filter(|listed| listed.state.has_ended());
         let gone = ended.flat_map(|listed| workers_of(&listed.name, &registered));
         self.gone = gone.map(|worker| worker.name.clone()).collect();
         for (name, how) in self.roster.take_failed(&listed, now) {
@@ -222,12 +241,14 @@ impl Pool {
                 None => self.give_up(&name, "is no longer listed", now),
             }
         }
+        self.view.obstacle = obstacle(&listed);
+        self.kill_lost(&demand.lost, &listed, now);
+        listed.retain(|listed| !self.killed.contains_key(&listed.name));
         self.view.seen = self.observe(&registered, &listed, demand, now);
         for name in self.roster.take_silent(now) {
             // If it cannot be stopped, that is tried again after another 30 minutes.
             self.give_up(&name, "did not reach a coordinator within 30 minutes", now);
         }
-        self.view.obstacle = obstacle(&listed);
         if is_spent {
             self.pause("its hours are used up; its workers are handing their tasks back".into());
         } else {
@@ -239,12 +260,28 @@ impl Pool {
         Some((self.scaler.decide(self.limits(), self.view.seen, now), listed))
     }
 
-    fn list(&mut self, has_work: bool) -> Result<Vec<Listed>, ClusterError> {
+    fn list(&mut self, has_work: bool, coordinators: &Coordinators) -> Result<Vec<Listed>, ClusterError> {
         let usual = self.spec.list_interval();
         let age = std::mem::replace(&mut self.list_age, usual);
         let is_needed = has_work || self.limits().min > 0;
-        self.provider
-            .list_within(if is_needed { age.min(usual) } else { age })
+        self.list_within(if is_needed { age.min(usual) } else { age }, coordinators)
+    }
+
+    /// The allocations of this pool and group, from a list that is no older than `age`.
+    fn list_within(
+        &mut self,
+        age: Duration,
+        coordinators: &Coordinators,
+    ) -> Result<Vec<Listed>, ClusterError> {
+        let asked_at_ms = now_ms();
+        let mut listed = self.provider.list_within(age)?;
+        // Others may use the same provider, even for a pool of the same name.
+        let prefix = self.prefix(coordinators);
+        listed.retain(|listed| self.view.owns(&listed.name) && listed.name.starts_with(&prefix));
+        let age = self.provider.list_age();
+        let at_ms = age.map_or(asked_at_ms, |age| now_ms().saturating_sub(age.as_millis() as u64));
+        self.lives.observe(&listed, at_ms);
+        Ok(listed)
     }
 
     /// Learns from the workers that have registered.
@@ -270,7 +307,7 @@ impl Pool {
         demand: &Demand,
         now: Duration,
     ) -> Seen {
-        let now_ms = imgcalc_program::now_ms();
+        let now_ms = now_ms();
         let waiting = demand.waiting.iter();
         let waiting = waiting.filter(|waiting| waiting.workers > 0 && self.suits(waiting));
         let bases: Vec<&str> = waiting.map(|waiting| waiting.base.as_str()).collect();
@@ -345,11 +382,13 @@ impl Pool {
         for nth in (existing..existing + count).step_by(self.size()) {
             let idle_seconds = (nth >= self.spec.min).then_some(self.idle_seconds());
             let worker = self.worker(coordinators, idle_seconds);
+            let asked_at_ms = now_ms();
             if let Err(error) = self.provider.start(&worker) {
                 self.scaler.refused(now);
                 self.view.failed += 1;
                 return self.pause(format!("a worker cannot be started: {error}"));
             }
+            self.lives.asked(worker.name.clone(), asked_at_ms);
             self.roster.started(worker.name, now);
         }
     }
@@ -357,8 +396,8 @@ impl Pool {
     /// Cancels this many queued allocations.
     fn withdraw(&mut self, count: usize, listed: &[Listed], registered: &[WorkerView]) {
         // Slurm and Kubernetes list the front of the queue first. A suspended job may hold a task.
-        let queued = listed.iter().rev().filter(|Listed { name, state }| {
-            matches!(state, WorkerState::Queued(_)) && workers_of(name, registered).next().is_none()
+        let queued = listed.iter().rev().filter(|Listed { name, state, .. }| {
+            state.waits_for().is_some() && workers_of(name, registered).next().is_none()
         });
         for Listed { name, .. } in queued.take(count) {
             self.roster.forget(name);
@@ -425,10 +464,10 @@ impl Pool {
 
 /// Why workers are not getting a machine, as reported by the provider.
 fn obstacle(listed: &[Listed]) -> Option<String> {
-    listed.iter().find_map(|listed| match &listed.state {
-        WorkerState::Queued(why) if !why.is_empty() => Some(format!("queued: {why}")),
-        _ => None,
-    })
+    let mut reasons = listed.iter().filter_map(|listed| listed.state.waits_for());
+    reasons
+        .find(|why| !why.is_empty())
+        .map(|why| format!("queued: {why}"))
 }
 
 #[cfg(test)]

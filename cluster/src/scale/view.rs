@@ -61,12 +61,35 @@ pub struct PoolView {
     /// What one worker costs per hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price: Option<f64>,
+    /// Number of workers that are started and billed together; `None` means one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workers_per_machine: Option<u16>,
+    /// Only in a scaler's report, once it has listed its workers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub census: Option<Census>,
     /// The budget that it shares with the other pools of its scaler.
     pub shared: Option<HoursBudget>,
     /// Why no workers are being started.
     pub paused: Option<String>,
     /// Why queued workers are not getting a machine, as reported by the system that runs them.
     pub obstacle: Option<String>,
+}
+
+/// The machines of a pool. Times are in milliseconds since 1970, by the scaler's clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Census {
+    /// When the provider made its latest list.
+    pub listed_at_ms: u64,
+    /// By allocation: those that this list shows with a machine or as ended, and earlier ones of which no leader has been told.
+    pub machines: BTreeMap<String, MachineLife>,
+}
+
+/// The time for which a machine is known to have been billed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineLife {
+    pub from_ms: u64,
+    pub until_ms: u64,
+    pub has_ended: bool,
 }
 
 /// A limit on the GPU hours of one or more pools.
@@ -88,6 +111,9 @@ pub struct Demand {
     pub taken: Vec<String>,
     /// For each pool, the hours that its workers have spent on tasks.
     pub hours: BTreeMap<String, f64>,
+    /// Allocations whose workers have registered, and have then all been silent for longer than a lease lasts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
 }
 
 /// The name of the job, pod or instance in which a worker runs. Workers that share one are named NAME.0, NAME.1 and so on.
@@ -114,6 +140,11 @@ impl PoolView {
     /// See [`PoolView::start_seconds`].
     pub fn start(&self) -> Option<Duration> {
         Duration::try_from_secs_f64(self.start_seconds?.min(SECONDS_MAX)).ok()
+    }
+
+    /// See [`PoolView::workers_per_machine`].
+    pub fn machine_workers(&self) -> u16 {
+        self.workers_per_machine.unwrap_or(1).max(1)
     }
 
     /// Time until a new worker can be of use.

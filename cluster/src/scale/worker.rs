@@ -16,6 +16,9 @@ pub struct WorkerView {
     pub base: Option<String>,
     /// Description of the task that it holds; `None` if it is idle.
     pub task: Option<String>,
+    /// Whether its reports on that task are overdue, so that it may be dead. Only an overview says so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_silent: bool,
     /// Whether it must shut down.
     pub draining: bool,
     /// What its attempts have read since it registered with this leader.
@@ -65,6 +68,7 @@ impl WorkerView {
             hardware: None,
             base: None,
             task: None,
+            is_silent: false,
             draining: false,
             reads: Default::default(),
             troubles: Vec::new(),

@@ -82,25 +82,38 @@ fn the_script_survives_any_argument_and_passes_on_the_cpus_and_the_variables() {
 #[test]
 fn only_final_states_end_a_job() {
     let queued = |why: &str| WorkerState::Queued(why.into());
-    for (line, state) in [
-        ("PENDING|None", queued("")),
-        ("PENDING|Resources", queued("Resources")),
-        ("CONFIGURING|None", queued("CONFIGURING")),
-        ("SPECIAL_EXIT|held", queued("SPECIAL_EXIT, held")),
-        ("OF_A_LATER_RELEASE|None", queued("OF_A_LATER_RELEASE")),
-        ("RUNNING|None", WorkerState::Running),
-        ("STOPPED|None", WorkerState::Running),
-        ("PREEMPTED|None", WorkerState::Preempted),
+    let (start, end) = (Some(5_000), Some(9_000));
+    for (line, state, since_ms) in [
+        ("PENDING|None", queued(""), None),
+        ("PENDING|Resources", queued("Resources"), None),
+        (
+            "CONFIGURING|None",
+            WorkerState::SettingUp("CONFIGURING".into()),
+            start,
+        ),
+        ("SPECIAL_EXIT|held", queued("SPECIAL_EXIT, held"), None),
+        ("OF_A_LATER_RELEASE|None", queued("OF_A_LATER_RELEASE"), None),
+        ("RUNNING|None", WorkerState::Running, start),
+        ("STOPPED|None", WorkerState::Running, start),
+        ("PREEMPTED|None", WorkerState::Preempted, end),
         (
             "TIMEOUT|TimeLimit",
             WorkerState::Ended("TIMEOUT; see /logs/a|1.log".into()),
+            end,
         ),
     ] {
-        let fake = Fake::new(&format!("CLUSTER: far\na|1|{line}\n"));
+        let fake = Fake::new(&format!("CLUSTER: far\na|1|{line}|5|9\n"));
         let mut slurm = fake.slurm("", "");
         slurm.logs = "/logs".into();
         let name = "a|1".into();
-        assert_eq!(slurm.list().unwrap(), [Listed { name, state }]);
+        assert_eq!(
+            slurm.list().unwrap(),
+            [Listed {
+                name,
+                state,
+                since_ms
+            }]
+        );
     }
 }
 
@@ -115,13 +128,13 @@ fn jobs_are_listed_and_cancelled_on_the_clusters_that_they_were_sent_to() {
         ("-M other -Mfar,near", ""),
         ("", "SBATCH_CLUSTERS=far,near"),
     ] {
-        let fake = Fake::new("a|PENDING|None\nb|CONFIGURING|None\n");
+        let fake = Fake::new("a|PENDING|None|N/A|N/A\nb|CONFIGURING|None|5|9\n");
         let mut slurm = fake.slurm(arguments, variables);
         slurm.list().unwrap();
         slurm.withdraw("a").unwrap();
         slurm.withdraw("b").unwrap();
         let expected = [
-            "squeue ME --clusters=far,near --all --noheader --states=all --format=%j|%T|%r",
+            "squeue ME --clusters=far,near --all --noheader --states=all --format=%j|%T|%r|%S|%e",
             "scancel ME --clusters=far,near --state=PENDING --name a",
             "scancel ME --clusters=far,near --name b",
         ];
@@ -131,7 +144,7 @@ fn jobs_are_listed_and_cancelled_on_the_clusters_that_they_were_sent_to() {
 
 #[test]
 fn a_job_that_was_never_listed_is_cancelled_by_its_id() {
-    let fake = Fake::new("local-1|RUNNING|None\n");
+    let fake = Fake::new("local-1|RUNNING|None|5|9\n");
     let mut slurm = fake.slurm("", "");
     slurm.start(&worker(1)).unwrap();
     slurm.start(&worker(2)).unwrap();
@@ -146,7 +159,7 @@ fn a_job_that_was_never_listed_is_cancelled_by_its_id() {
 
 #[test]
 fn pools_share_the_answers_of_squeue_and_its_failures() {
-    let fake = Fake::new("a|RUNNING|None\n");
+    let fake = Fake::new("a|RUNNING|None|5|9\n");
     let mut pools = ["-p one", "-p other", "-M far"].map(|arguments| fake.slurm(arguments, ""));
     for pool in &mut pools {
         assert_eq!(pool.list_within(Duration::MAX).unwrap().len(), 1);

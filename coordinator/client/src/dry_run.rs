@@ -4,7 +4,7 @@ mod estimate;
 mod summary;
 mod words;
 
-pub use estimate::{Rates, highest_price};
+pub use estimate::{Rates, highest_price, largest_machine};
 pub use summary::Summary;
 
 use crate::confirm::Forecast;
@@ -67,7 +67,7 @@ pub fn dry_run(
     }
     let workers = workers.unwrap_or(file.spec.workers.count.into());
     let mut build = file.spec.resolve(&surroundings)?.on_workers(workers);
-    estimate::convert_budget(&mut build, rates.price)?;
+    estimate::convert_budget(&mut build, rates)?;
     let model_seconds = surroundings.model.as_ref().map(|facts| facts.seconds);
     let estimate = Estimate::of(&build, model_seconds, earlier, rates)?;
     let prices = estimate

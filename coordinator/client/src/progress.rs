@@ -221,9 +221,12 @@ pub fn warnings(view: &BuildView) -> Vec<String> {
             build.class()
         )
     });
+    let silent = view.silent_workers.iter().map(|name| {
+        format!("worker {name} has stopped reporting; unless it returns before its lease ends, its task goes to another worker")
+    });
     worker_warnings(&view.warnings)
         .into_iter()
-        .chain(moved.map(printable))
+        .chain(moved.into_iter().chain(silent).map(printable))
         .collect()
 }
 
@@ -329,6 +332,7 @@ mod tests {
                 build: build.clone(),
                 phase: BuildPhase::Running,
                 submitted_at_ms: 0,
+                silent_workers: Vec::new(),
                 other_looks: 0,
                 warnings: Default::default(),
                 results: testing::ended(&results),
@@ -387,6 +391,7 @@ mod tests {
                 build,
                 phase: BuildPhase::Running,
                 submitted_at_ms: 0,
+                silent_workers: Vec::new(),
                 other_looks: 0,
                 warnings: Default::default(),
                 results: testing::ended(&results),

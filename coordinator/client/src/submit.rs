@@ -9,7 +9,7 @@ use crate::target::Target;
 use crate::{first_weights, known_build, notes};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Wanted;
-use imgcalc_coordinator::view::{Overview, PoolView};
+use imgcalc_coordinator::view::{Overview, PoolView, WorkerView, pool_of};
 use imgcalc_planning::build::{BuildId, TimedOn};
 use imgcalc_program::{note, printable};
 use imgcalc_proto::client::LeaderClient;
@@ -58,6 +58,11 @@ pub async fn submit(
     if let Some(recorded) = &recorded {
         recorded.limit_rules(&mut build);
     }
+    if build.limit().is_some_and(|limit| limit.is_money()) {
+        unknown_prices(&overview)
+            .iter()
+            .for_each(|words| note!("warning: {words}"));
+    }
     let offered = [classes(&overview), vec![&surroundings.hardware]].concat();
     let timed_on = if is_pinned {
         TimedOn::NamedClass
@@ -103,9 +108,39 @@ pub async fn submit(
     Ok((id, reply.known))
 }
 
+/// What a budget of money assumes about workers without a price.
+fn unknown_prices(overview: &Overview) -> Vec<String> {
+    let Some(highest) = crate::dry_run::highest_price(&overview.pools) else {
+        return Vec::new();
+    };
+    let unpriced = overview.pools.iter().filter(|pool| pool.price.is_none());
+    let mut warnings = Vec::from_iter(unpriced.map(|pool| {
+        format!(
+            "pool {} has no `price`, so its workers count at the highest one, {highest} an hour; if they are free, give it `price = 0`",
+            pool.name
+        )
+    }));
+    let outside = overview
+        .workers
+        .iter()
+        .filter(|worker| pool_of(&worker.name).is_none());
+    if let count @ 1.. = outside.count() {
+        warnings.push(format!(
+            "a budget of money does not count workers that belong to no pool; there are {count}"
+        ));
+    }
+    warnings
+}
+
 /// The workers that a group has, and those that its pools can add.
 pub fn pool_size(overview: &Overview) -> usize {
-    let present = overview.workers.iter().filter(|worker| !worker.draining).count();
+    // A pool's room includes the places of its silent workers.
+    let is_replaced = |worker: &WorkerView| worker.is_silent && pool_of(&worker.name).is_some();
+    let present = overview
+        .workers
+        .iter()
+        .filter(|worker| !worker.draining && !is_replaced(worker))
+        .count();
     let room = |pool: &PoolView| pool.max.saturating_sub(pool.seen.busy + pool.seen.idle);
     present + overview.pools.iter().map(room).sum::<usize>()
 }

@@ -11,8 +11,14 @@ use imgcalc_planning::plan::{Ruling, Situation, Stage, plan};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Core {
-    /// The grant that gives a new or a known build this limit.
-    pub(super) fn grant_budget(&self, id: &BuildId, limit: Limit, now_ms: u64) -> Result<Grant, LeaderError> {
+    /// The grant that gives a new or a known build this limit. `submitted` is the search that asks for it, unless it is a raise.
+    pub(super) fn grant_budget(
+        &self,
+        id: &BuildId,
+        submitted: Option<&Build>,
+        limit: Limit,
+        now_ms: u64,
+    ) -> Result<Grant, LeaderError> {
         let known = self.state.builds().get(id).map(|state| &state.build);
         if let Some(why) = known.and_then(|build| build.unfit(&Amendment::Grant(limit.into()))) {
             return Err(LeaderError::Refused(why));
@@ -22,9 +28,13 @@ impl Core {
             // Attempts of a removed build may have had the same id.
             spending.seconds = 0.0;
         }
-        let mut grant = spending
-            .grant(limit, self.state.last_order())
-            .map_err(LeaderError::Refused)?;
+        spending.money = spending.money.map(|money| money + self.bill.unclaimed);
+        let after = self.state.last_order();
+        let mut grant = match self.state.search(id).or(submitted) {
+            Some(build) => spending.grant_to(build, limit, after),
+            None => spending.grant(limit, after),
+        }
+        .map_err(LeaderError::Refused)?;
         if let Some(mut raised) = self.state.search(id).cloned()
             && self.state.account(id).answered_at_ms.is_some()
         {
@@ -42,7 +52,9 @@ impl Core {
         now_ms: u64,
     ) -> Result<Amendment, LeaderError> {
         if let Amendment::Grant(asked) = amendment {
-            return self.grant_budget(id, asked.limit, now_ms).map(Amendment::Grant);
+            return self
+                .grant_budget(id, None, asked.limit, now_ms)
+                .map(Amendment::Grant);
         }
         if amendment.draws_on_budget()
             && self.has_budget(id)

@@ -16,6 +16,7 @@ impl Core {
         tokens_after: u64,
         now_ms: u64,
     ) -> Result<(BuildId, bool), LeaderError> {
+        self.settle_bill(now_ms);
         build.versions = BuildVersions::new(self.versions_of_new_builds().into_owned());
         // Until all coordinators are upgraded, builds follow the rules that all of them know.
         build.limit_rules(self.state.format());
@@ -24,7 +25,7 @@ impl Core {
         build.keep_students_of(self.state.searches().map(|(_, stored)| stored));
         let budget = build
             .budget
-            .map(|asked| self.grant_budget(&id, asked.limit, now_ms))
+            .map(|asked| self.grant_budget(&id, Some(&build), asked.limit, now_ms))
             .transpose()?;
         build.budget = budget;
         let effect = self.propose(Command::Submit {
@@ -55,6 +56,7 @@ impl Core {
         priority: Option<i32>,
         now_ms: u64,
     ) -> Result<(), LeaderError> {
+        self.settle_bill(now_ms);
         let command = Command::Direct {
             build: build.clone(),
             wanted,
@@ -84,6 +86,7 @@ impl Core {
         amendment: Amendment,
         now_ms: u64,
     ) -> Result<bool, LeaderError> {
+        self.settle_bill(now_ms);
         let amendment = self.paid_for(&build, amendment, now_ms)?;
         let words = format!("asked for {amendment}");
         let command = Command::Amend {

@@ -2,6 +2,7 @@
 
 use super::LeaseTerms;
 use super::agenda::Agenda;
+use super::bill::Bill;
 use super::classes::Stranded;
 use super::exclusions::Exclusions;
 use super::held::Held;
@@ -52,6 +53,7 @@ pub(crate) struct Core {
     pub(super) began_at_ms: u64,
     pub(super) workers: Workers,
     pub(super) pools: Pools,
+    pub(super) bill: Bill,
     /// The agendas of builds that have not ended. If one is missing, the build is planned again.
     pub(super) agendas: BTreeMap<BuildId, Agenda>,
     /// Builds that get no workers until they are submitted, resumed or amended again.
@@ -97,6 +99,10 @@ impl Core {
             }
         }
         Core {
+            bill: Bill {
+                fleet: state.fleet().clone(),
+                ..Bill::default()
+            },
             state,
             logbook,
             term,
@@ -253,15 +259,16 @@ impl Core {
             Request::Scale {
                 scaler,
                 pools,
-                gone,
+                mut gone,
                 reply,
             } => {
-                self.taken_away(&pools, &gone, now_ms);
+                gone.retain(|name| pools.iter().any(|pool| pool.owns(name)));
+                self.taken_away(&gone, now_ms);
                 let demand = self.demand(scaler, pools, now_ms);
                 self.reply(reply, Ok(demand));
             }
             Request::View { build, reply } => {
-                let running = self.running(&build);
+                let running = self.running(&build, now_ms);
                 let view = match self.agendas.get(&build) {
                     Some(agenda) => BuildView::with_tasks(&self.state, &build, running, agenda.tasks()),
                     None => BuildView::of(&self.state, &build, running),
@@ -270,6 +277,7 @@ impl Core {
                 let spending = self.recorded_spending(&build);
                 let view = view.map(|view| BuildView {
                     warnings,
+                    silent_workers: self.silent_workers(&build, now_ms),
                     spending,
                     ..view
                 });

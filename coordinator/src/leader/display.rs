@@ -9,10 +9,27 @@ use imgcalc_shared::attempt::Warnings;
 use imgcalc_shared::task::FailureClass;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A worker that has missed this many heartbeats may be dead, so it is not shown at work. It still keeps its lease.
+const MISSED_HEARTBEATS: u32 = 4;
+
 impl Core {
-    pub(super) fn running(&self, build: &BuildId) -> Vec<RunningAttempt> {
-        let held = self.workers.held.iter().map(|(_, held)| held);
-        let of_build = held.filter(|held| held.build == *build);
+    fn is_overdue(&self, heard_at_ms: u64, now_ms: u64) -> bool {
+        u128::from(now_ms.saturating_sub(heard_at_ms))
+            > (MISSED_HEARTBEATS * self.terms.heartbeat).as_millis()
+    }
+
+    /// The workers that hold a task of this build, and that this leader has waited for in vain.
+    pub(super) fn silent_workers(&self, build: &BuildId, now_ms: u64) -> Vec<String> {
+        let silent = self
+            .attempts_of(build)
+            .filter(|held| self.is_overdue(held.heard_at_ms, now_ms));
+        silent.map(|held| held.worker.name.clone()).collect()
+    }
+
+    pub(super) fn running(&self, build: &BuildId, now_ms: u64) -> Vec<RunningAttempt> {
+        let of_build = self
+            .attempts_of(build)
+            .filter(|held| !self.is_overdue(held.alive_at_ms, now_ms));
         let view = |held: &Held| RunningAttempt {
             what: held.what.clone(),
             worker: held.worker.name.clone(),
@@ -33,9 +50,23 @@ impl Core {
 
     pub(super) fn overview(&self, now_ms: u64) -> Overview {
         let known = |build: &BuildId| self.agendas.get(build).map(Agenda::counts);
+        let mut workers = self.worker_views();
+        for worker in &mut workers {
+            let mut attempts = self.workers.held.of_worker(&worker.name);
+            worker.is_silent =
+                worker.task.is_some() && attempts.all(|(_, held)| self.is_overdue(held.alive_at_ms, now_ms));
+        }
+        let mut pools = self.pools.views(now_ms);
+        for pool in &mut pools {
+            // A scaler counts by the leader's previous answer, in which workers that are gone by now may have held tasks.
+            let alive = workers
+                .iter()
+                .filter(|worker| pool.owns(&worker.name) && !worker.is_silent);
+            pool.seen.busy = pool.seen.busy.min(alive.count());
+        }
         Overview {
-            workers: self.worker_views(),
-            pools: self.pools.views(now_ms),
+            workers,
+            pools,
             term: self.term,
             ..Overview::of(&self.state, known)
         }
@@ -76,6 +107,7 @@ impl Core {
                 hardware: facts.map(|facts| facts.hardware.to_string()),
                 base: facts.and_then(|facts| Some(facts.base.as_ref()?.to_string())),
                 task: task.map(|held| held.what.clone()),
+                is_silent: false,
                 draining: self.workers.is_draining(name),
                 reads: self.workers.reads(name),
                 versions: facts.map(|facts| facts.versions.clone()),

@@ -27,7 +27,7 @@ impl Core {
             .view(&self.state, id, spending, with_results)
             .ok_or_else(missing)?;
         view.warnings = self.warnings(id);
-        view.running = self.running(id);
+        view.running = self.running(id, now_ms);
         view.workers = view.running.len();
         if self.is_running(id) {
             self.add_reports(&mut view);

@@ -32,7 +32,7 @@ impl Core {
         let joins = self.state.joins(&job);
         let grant = |limit| {
             if joins {
-                self.grant_budget(&id, limit, now_ms)
+                self.grant_budget(&id, None, limit, now_ms)
             } else {
                 self.first_grant(&id, limit, now_ms)
             }

@@ -10,7 +10,7 @@ use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Stage, ready_after};
 use imgcalc_planning::search::PARALLEL_MAX;
 use imgcalc_shared::profile::class_serves;
-use imgcalc_shared::task::{Failure, FailureClass, TaskId};
+use imgcalc_shared::task::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -26,6 +26,14 @@ const FORESIGHT_MS_PER_BUILD: u64 = 100;
 impl Core {
     /// Answers a scaler that reports its pools.
     pub(super) fn demand(&mut self, scaler: u64, pools: Vec<PoolView>, now_ms: u64) -> Demand {
+        let (taken, lost) = if scaler == ONLOOKER {
+            Default::default()
+        } else {
+            let taken = self.pools.report(scaler, pools.clone(), now_ms);
+            let served: Vec<&PoolView> = pools.iter().filter(|pool| !taken.contains(&pool.name)).collect();
+            self.note_pools(&served, now_ms);
+            (taken, self.lose_machines(&served, now_ms))
+        };
         let mut workers = self.worker_views();
         workers.retain(|worker| pools.iter().any(|pool| pool.owns(&worker.name)));
         // An idle worker that cannot do a job must not keep other pools from starting workers for it.
@@ -37,24 +45,8 @@ impl Core {
             waiting: self.waiting(now_ms),
             workers,
             hours: self.hours(&pools, now_ms),
-            taken: match scaler {
-                ONLOOKER => Vec::new(),
-                _ => self.pools.report(scaler, pools, now_ms),
-            },
-        }
-    }
-
-    /// Frees the tasks of workers that a scaler knows to have exited. Otherwise, they would be held until the leases expire.
-    pub(super) fn taken_away(&mut self, pools: &[PoolView], gone: &[String], now_ms: u64) {
-        let failure = Failure::new(
-            FailureClass::Preempted,
-            "the worker's machine was taken away or failed",
-        );
-        for worker in gone
-            .iter()
-            .filter(|name| pools.iter().any(|pool| pool.owns(name)))
-        {
-            self.gone(Some(worker), &failure, now_ms);
+            taken,
+            lost,
         }
     }
 

@@ -79,7 +79,7 @@ impl Core {
 
     /// Ends a running build that has this many tasks.
     pub(super) fn finish(&mut self, id: &BuildId, ending: Ending, tasks: usize, now_ms: u64) {
-        self.take_last_reading(id, now_ms);
+        self.settle_bill(now_ms);
         self.propose(Command::Finish {
             build: id.clone(),
             ending,

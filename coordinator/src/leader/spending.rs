@@ -1,9 +1,9 @@
 //! Measures what running builds cost, and records it in the ledger, so that a new leader continues from there.
 
+use super::bill::{CHARGE_MS, Charge};
 use super::core::Core;
 use super::held::Held;
 use crate::ledger::{Command, Reading};
-use crate::view::PoolView;
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::BuildId;
 
@@ -11,7 +11,8 @@ use imgcalc_planning::build::BuildId;
 const READINGS: f64 = 200.0;
 const INTERVAL_MS_MIN: u64 = 1_000;
 const INTERVAL_MS_MAX: u64 = 30_000;
-const HOUR_MS: f64 = 3_600_000.0;
+/// A reading is also due when the money has grown by this share.
+const UNRECORDED_SHARE: f64 = 0.01;
 
 impl Core {
     pub(super) fn has_budget(&self, id: &BuildId) -> bool {
@@ -40,10 +41,13 @@ impl Core {
         for held in self.attempts_of(id) {
             account.add(held.started_at_ms, self.ran_until_ms(held, now_ms));
         }
-        account.reading = self
-            .reading(id, &self.priced_pools(now_ms), now_ms)
-            .unwrap_or(account.reading);
-        self.state.spending_with(id, account)
+        account.reading.money += self.bill.unrecorded(id, now_ms);
+        account.reading.price = self.bill.price.or(account.reading.price);
+        Spending {
+            // The tasks of a job keep all workers busy.
+            workers_per_machine: self.state.job(id).map_or(self.bill.workers_per_machine, |_| 1),
+            ..self.state.spending_with(id, account)
+        }
     }
 
     /// What users see. It holds only what any later leader counts too, so it never falls.
@@ -55,36 +59,6 @@ impl Core {
         self.state.spending_with(id, account)
     }
 
-    fn priced_pools(&self, now_ms: u64) -> Vec<(PoolView, f64)> {
-        let priced = |pool: PoolView| pool.price.filter(|price| *price > 0.0).map(|price| (pool, price));
-        self.pools.views(now_ms).into_iter().filter_map(priced).collect()
-    }
-
-    /// A build pays for the workers that run its tasks. Running builds share the idle and the starting ones equally.
-    fn money_per_hour(&self, id: &BuildId, pools: &[(PoolView, f64)]) -> f64 {
-        let builds = self
-            .state
-            .builds()
-            .keys()
-            .filter(|id| self.takes_workers(id))
-            .count();
-        let of_pool = |(pool, price): &(PoolView, f64)| {
-            let registered = self.workers.known.keys().filter(|name| pool.owns(name)).count();
-            let present = registered.max(pool.seen.busy + pool.seen.idle + pool.seen.starting);
-            let busy = self.workers.held.workers().filter(|name| pool.owns(name)).count();
-            let working = self
-                .attempts_of(id)
-                .filter(|held| pool.owns(&held.worker.name))
-                .count();
-            price * (working as f64 + present.saturating_sub(busy) as f64 / builds.max(1) as f64)
-        };
-        pools.iter().map(of_pool).sum()
-    }
-
-    fn takes_workers(&self, id: &BuildId) -> bool {
-        self.is_running(id) && !self.set_aside.contains(id)
-    }
-
     fn interval_ms(&self, id: &BuildId) -> u64 {
         let grant = self.state.builds().get(id).and_then(|state| state.build.grant());
         let workers = self.workers.held.count_of(id).max(1) as f64;
@@ -94,66 +68,74 @@ impl Core {
         interval_ms.clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX)
     }
 
-    /// The reading for this moment; `None` if neither a scaler nor a worker shows what has happened since the last one.
-    fn reading(&self, id: &BuildId, pools: &[(PoolView, f64)], now_ms: u64) -> Option<Reading> {
-        let account = self.state.account(id);
-        let last = account.reading;
-        let is_alive = |held: &Held| self.ran_until_ms(held, now_ms) == now_ms;
-        let money_per_hour = if !self.takes_workers(id) || account.answered_at_ms.is_some() {
-            0.0
-        } else if !pools.is_empty() {
-            self.money_per_hour(id, pools)
-        } else if self.attempts_of(id).any(is_alive) {
-            // Workers outlive a silent scaler.
-            let is_of_pool = |held: &Held| crate::view::pool_of(&held.worker.name).is_some();
-            last.money_per_hour * f64::from(self.attempts_of(id).any(is_of_pool))
-        } else {
-            return None;
-        };
-        // While there was no leader, only workers that are still there were paid, and they wait for one only so long.
-        let elapsed_ms = now_ms.saturating_sub(last.at_ms);
-        let watched_ms = elapsed_ms.min(self.interval_ms(id));
-        let unwatched_ms = (elapsed_ms - watched_ms).min(self.terms.orphan.as_millis() as u64);
-        let added = last.money_per_hour * watched_ms as f64
-            + last.money_per_hour.min(money_per_hour) * unwatched_ms as f64;
-        Some(Reading {
-            at_ms: now_ms,
-            money: last.money + added / HOUR_MS,
-            money_per_hour,
-            price: pools
-                .iter()
-                .map(|(_, price)| *price)
-                .reduce(f64::max)
-                .or(last.price),
-        })
+    fn is_at_work(&self, id: &BuildId, now_ms: u64) -> bool {
+        self.attempts_of(id)
+            .any(|held| self.ran_until_ms(held, now_ms) == now_ms)
     }
 
-    /// Records a reading for each build whose cost per hour has changed, or whose last reading is old.
+    /// Records the time of a build's attempts and its price, and adds `owed` to its money.
+    fn take_reading(&mut self, id: &BuildId, owed: f64, now_ms: u64) {
+        let last = self.state.account(id).reading;
+        // Attempts that may all be dead must not count until now.
+        let is_current = self.workers.held.count_of(id) == 0 || self.is_at_work(id, now_ms);
+        let reading = Reading {
+            at_ms: if is_current { now_ms } else { last.at_ms },
+            money: last.money + owed,
+            money_per_hour: self.bill.charge(id).per_hour,
+            price: self.bill.price.or(last.price),
+        };
+        let build = id.clone();
+        self.propose(Command::Meter { build, reading });
+    }
+
+    /// Records all that builds owe, and how far the machines have been charged.
+    pub(super) fn record_bill(&mut self, now_ms: u64) {
+        self.bill.recorded_at_ms = now_ms;
+        let charges = self.bill.charges.iter_mut();
+        let owed: Vec<(BuildId, f64)> = charges
+            .map(|(id, charge)| (id.clone(), std::mem::take(&mut charge.owed)))
+            .collect();
+        for (id, owed) in owed.into_iter().filter(|(_, owed)| *owed > 0.0) {
+            self.take_reading(&id, owed, now_ms);
+        }
+        self.bill.charges.retain(|_, charge| charge.per_hour > 0.0);
+        if self.bill.fleet != *self.state.fleet() {
+            // An earlier format refuses this. A new leader then charges the machines from when it learns of them.
+            self.propose(Command::Rent {
+                fleet: self.bill.fleet.clone(),
+            });
+        }
+    }
+
+    /// Charges the machines, and records the readings that are due.
     pub(super) fn take_readings(&mut self, now_ms: u64) {
-        let pools = self.priced_pools(now_ms);
-        let open = self.agendas.keys().chain(self.unplanned());
-        let metered =
-            open.filter(|id| self.state.keeps_accounts() && (!pools.is_empty() || self.has_budget(id)));
-        for build in metered.cloned().collect::<Vec<_>>() {
-            let last = self.state.account(&build).reading;
-            let elapsed_ms = now_ms.abs_diff(last.at_ms);
-            let is_due = self.takes_workers(&build) && elapsed_ms >= self.interval_ms(&build);
-            if elapsed_ms >= INTERVAL_MS_MIN
-                && let Some(reading) = self.reading(&build, &pools, now_ms)
-                && (is_due || reading.money_per_hour != last.money_per_hour)
-            {
-                self.propose(Command::Meter { build, reading });
+        if self.bill.charged_at_ms.abs_diff(now_ms) >= CHARGE_MS {
+            self.charge_machines(now_ms);
+            let elapsed_ms = self.bill.recorded_at_ms.abs_diff(now_ms);
+            let is_due = |(id, charge): (&BuildId, &Charge)| {
+                let is_much = charge.owed > UNRECORDED_SHARE * self.state.account(id).reading.money;
+                is_much || charge.owed > 0.0 && elapsed_ms >= self.interval_ms(id)
+            };
+            if self.bill.charges.iter().any(is_due) {
+                self.record_bill(now_ms);
             }
         }
+        let open = self.agendas.keys().chain(self.unplanned());
+        let metered = open.filter(|id| self.state.keeps_accounts() && self.takes_workers(id));
+        let due = metered.filter(|id| {
+            let last = self.state.account(id).reading;
+            let is_old = now_ms.abs_diff(last.at_ms) >= self.interval_ms(id);
+            let has_new_price = self.bill.price.is_some() && self.bill.price != last.price;
+            has_new_price || is_old && self.has_budget(id) && self.is_at_work(id, now_ms)
+        });
+        for id in due.cloned().collect::<Vec<_>>() {
+            self.take_reading(&id, 0.0, now_ms);
+        }
     }
 
-    /// Records the money of a build that is about to end.
-    pub(super) fn take_last_reading(&mut self, id: &BuildId, now_ms: u64) {
-        if self.state.account(id).reading.money_per_hour > 0.0
-            && let Some(reading) = self.reading(id, &self.priced_pools(now_ms), now_ms)
-        {
-            let build = id.clone();
-            self.propose(Command::Meter { build, reading });
-        }
+    /// Records the money of builds before one of them starts or stops, which changes who pays.
+    pub(super) fn settle_bill(&mut self, now_ms: u64) {
+        self.charge_machines(now_ms);
+        self.record_bill(now_ms);
     }
 }

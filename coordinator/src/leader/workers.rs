@@ -84,6 +84,19 @@ pub(super) struct Finished {
 }
 
 impl KnownWorker {
+    /// When its process was last known to exist. The connection of an idle worker closes when it exits.
+    pub(super) fn alive_at_ms(&self, now_ms: u64) -> u64 {
+        let is_connected = self
+            .asking
+            .as_ref()
+            .is_some_and(|question| !question.reply.is_closed());
+        if is_connected {
+            now_ms
+        } else {
+            self.heard_at_ms.min(now_ms)
+        }
+    }
+
     /// Whether it has just finished a task and will probably ask for work soon.
     pub(super) fn returns(&self, now_ms: u64) -> bool {
         let finished = self.finished.as_ref();

@@ -1,6 +1,6 @@
 //! The commands of the ledger. The state machine has no clock, so the leader puts the time into each command.
 
-use super::{FIRST_FORMAT, Reading, State};
+use super::{FIRST_FORMAT, Fleet, Reading, State};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::job::Job;
 use imgcalc_planning::versions::Raise;
@@ -99,8 +99,10 @@ pub enum Command {
         failure: Failure,
         at_ms: u64,
     },
-    /// Records what a running build has cost so far.
+    /// Records what a build has cost so far.
     Meter { build: BuildId, reading: Reading },
+    /// Records the machines of pools, and how far the readings cover them.
+    Rent { fleet: Fleet },
     /// Moves the ledger to a later format, which every peer can read.
     Upgrade { format: u32 },
     /// Moves a build to a later version of one kind of task.
@@ -133,6 +135,7 @@ impl Command {
             | Command::Complete { .. }
             | Command::Fail { .. } => FIRST_FORMAT,
             Command::SubmitJob { .. } | Command::Meter { .. } => Release::V0_5.ledger_format(),
+            Command::Rent { .. } => Release::V0_6.ledger_format(),
             Command::Upgrade { .. }
             | Command::Raise { .. }
             | Command::Redo { .. }

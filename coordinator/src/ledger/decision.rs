@@ -164,6 +164,7 @@ impl State {
             | Command::Remove { .. }
             | Command::Complete { .. }
             | Command::Meter { .. }
+            | Command::Rent { .. }
             | Command::Upgrade { .. }
             | Command::Raise { .. }
             | Command::Redo { .. }

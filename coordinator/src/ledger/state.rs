@@ -3,11 +3,13 @@
 mod account;
 mod builds;
 mod check;
+mod fleet;
 mod jobs;
 mod maintenance;
 mod record;
 
 pub use account::{Account, Reading};
+pub use fleet::{Fleet, Machine, RentedPool};
 pub use record::{Attempt, TaskRecord, TaskState};
 
 use super::{Command, Decision, Effect, Ending, FIRST_FORMAT, Logged, Record};
@@ -40,6 +42,8 @@ pub struct State {
     tasks: BTreeMap<TaskId, Arc<TaskRecord>>,
     /// See [`State::worked_ms`].
     worked_ms: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "Fleet::is_unused")]
+    fleet: Fleet,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -309,6 +313,7 @@ impl State {
                 Decision::Fail { quarantines },
             ) => self.fail(*task, *token, failure, quarantines, *at_ms),
             (Command::Meter { build, reading }, _) => self.meter(build, *reading),
+            (Command::Rent { fleet }, _) => self.rent(fleet),
             (Command::Upgrade { format }, _) => self.upgrade(*format),
             (Command::Raise { build, raise }, _) => self.raise(build, raise),
             (Command::Redo { build, tasks }, _) => self.redo(build, tasks),

@@ -12,8 +12,34 @@ const GRACE: Duration = Duration::from_secs(20);
 const PAUSES: [u64; 9] = [1, 1, 2, 2, 4, 5, 5, 10, 10];
 /// After this many failures, a pool none of whose workers has ever registered is taken to be set up wrongly.
 const FIRST_FAILURES_MAX: usize = 2;
+/// A lost allocation that is still listed this long after it was killed is killed again.
+const KILL_AGAIN: Duration = Duration::from_secs(60);
 
 impl Pool {
+    /// Kills the allocations that the leader has lost. One that cannot be killed keeps its place in the pool.
+    pub(super) fn kill_lost(&mut self, lost: &[String], listed: &[Listed], now: Duration) {
+        let alive = listed.iter().filter(|listed| !listed.state.has_ended());
+        let earlier = std::mem::take(&mut self.killed);
+        for Listed { name, .. } in alive.filter(|listed| lost.contains(&listed.name)) {
+            if let Some(at) = earlier.get(name).filter(|at| now - **at < KILL_AGAIN) {
+                self.killed.insert(name.clone(), *at);
+                continue;
+            }
+            self.list_age = Duration::ZERO;
+            match self.provider.kill(name) {
+                Ok(()) => {
+                    self.killed.insert(name.clone(), now);
+                    self.say(format!("worker {name} is lost, so it was stopped"));
+                }
+                Err(error) => {
+                    let why = format!("worker {name} is lost, and cannot be stopped: {error}");
+                    self.view.obstacle = Some(why.clone());
+                    self.say(why);
+                }
+            }
+        }
+    }
+
     /// Why it has no workers and cannot be expected to get any, if that is so.
     pub fn dead_end(&self) -> Option<&str> {
         let seen = self.view.seen;
@@ -46,10 +72,8 @@ impl Pool {
         if self.view.failed > 0 {
             return;
         }
-        let prefix = self.prefix(coordinators);
-        for Listed { name, state } in self.provider.list().unwrap_or_default() {
-            let has_ended = matches!(state, WorkerState::Ended(_) | WorkerState::Preempted);
-            if has_ended && self.view.owns(&name) && name.starts_with(&prefix) {
+        for Listed { name, state, .. } in self.list_within(Duration::ZERO, coordinators).unwrap_or_default() {
+            if state.has_ended() {
                 // If this fails, it is deleted later too.
                 let _ = self.provider.forget(&name);
             }
@@ -62,14 +86,9 @@ impl Pool {
     }
 
     fn alive(&mut self, coordinators: &Coordinators) -> Result<BTreeSet<String>, ClusterError> {
-        let prefix = self.prefix(coordinators);
-        let listed = self.provider.list()?.into_iter();
-        let alive =
-            listed.filter(|listed| matches!(listed.state, WorkerState::Queued(_) | WorkerState::Running));
-        Ok(alive
-            .map(|listed| listed.name)
-            .filter(|name| self.view.owns(name) && name.starts_with(&prefix))
-            .collect())
+        let listed = self.list_within(Duration::ZERO, coordinators)?.into_iter();
+        let alive = listed.filter(|listed| !listed.state.has_ended());
+        Ok(alive.map(|listed| listed.name).collect())
     }
 
     /// Stops the allocations that are not in `stopped` yet, and adds them to it. Returns how many may still be there.

@@ -70,6 +70,10 @@ impl Roster {
         self.unregistered.keys()
     }
 
+    pub(super) fn awaits(&self, name: &str) -> bool {
+        self.unregistered.contains_key(name)
+    }
+
     pub(super) fn forget(&mut self, name: &str) {
         self.unregistered.remove(name);
         self.silent.remove(name);
@@ -94,7 +98,7 @@ impl Roster {
         self.unregistered.retain(|name, Asked { missing_since, .. }| {
             let found = listed.iter().find(|listed| listed.name == *name);
             let how = match found.map(|listed| &listed.state) {
-                Some(WorkerState::Queued(_) | WorkerState::Running) => {
+                Some(WorkerState::Queued(_) | WorkerState::SettingUp(_) | WorkerState::Running) => {
                     *missing_since = None;
                     return true;
                 }
@@ -134,11 +138,11 @@ impl Roster {
             std::mem::take(&mut self.silent),
             std::mem::take(&mut self.partial),
         );
-        for Listed { name, state } in listed {
+        for Listed { name, state, .. } in listed {
             let since = |before: &BTreeMap<String, Duration>| before.get(name).copied().unwrap_or(now);
             match (state, size.saturating_sub(workers_of(name, registered).count())) {
                 (WorkerState::Ended(_) | WorkerState::Preempted, _) | (_, 0) => {}
-                (WorkerState::Queued(_), missing) => seen.queued += missing,
+                (WorkerState::Queued(_) | WorkerState::SettingUp(_), missing) => seen.queued += missing,
                 (WorkerState::Running, missing) if missing == size => {
                     seen.starting += missing;
                     self.silent.insert(name.clone(), since(&silent));

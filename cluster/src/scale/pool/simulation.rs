@@ -2,6 +2,7 @@
 //! The scalers stall and are killed, and the leader is replaced.
 
 use super::*;
+use crate::WorkerState;
 use crate::scale::Pools;
 use proptest::prelude::*;
 use std::sync::Arc;
@@ -54,7 +55,7 @@ struct Allocation {
 
 impl Allocation {
     fn is_alive(&self) -> bool {
-        matches!(self.listed.state, WorkerState::Queued(_) | WorkerState::Running)
+        !self.listed.state.has_ended()
     }
 
     fn busy(&self) -> usize {
@@ -159,6 +160,7 @@ impl Provider for Shared {
             listed: Listed {
                 name: worker.name.clone(),
                 state: WorkerState::Queued(String::new()),
+                since_ms: None,
             },
             workers: Vec::new(),
             idle_steps: 0,

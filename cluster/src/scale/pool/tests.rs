@@ -1,6 +1,7 @@
 //! Tests of a pool with a fake provider that the test controls.
 
 use super::*;
+use crate::WorkerState;
 use crate::scale::{Scope, Trouble};
 use std::sync::{Arc, Mutex};
 
@@ -70,6 +71,7 @@ pub(super) fn pool(settings: &str, running: &[&str]) -> (Pool, Fake) {
     let listed = running.iter().map(|name| Listed {
         name: (*name).into(),
         state: WorkerState::Running,
+        since_ms: None,
     });
     place.0.lock().unwrap().listed = Some(listed.collect());
     pool.provider = Box::new(place.clone());
@@ -159,6 +161,7 @@ fn queued(names: &[&str]) -> Option<Vec<Listed>> {
     let listed = names.iter().map(|name| Listed {
         name: (*name).into(),
         state: WorkerState::Queued(String::new()),
+        since_ms: None,
     });
     Some(listed.collect())
 }
@@ -211,6 +214,7 @@ fn a_worker_that_registered_and_ended_between_two_checks_is_no_failure() {
         let ended = Listed {
             name: name.clone(),
             state: WorkerState::Ended("exit status: 0".into()),
+            since_ms: None,
         };
         place.0.lock().unwrap().listed = Some(vec![ended]);
         let worker = WorkerView {
@@ -241,6 +245,28 @@ fn a_worker_that_never_registers_is_stopped() {
     for (seconds, stopped) in [(0, 0), (1799, 0), (1800, 1), (1805, 1)] {
         step(&mut pool, &mut demand(Vec::new()), seconds);
         assert_eq!(place.0.lock().unwrap().stopped.len(), stopped);
+    }
+}
+
+#[test]
+fn a_lost_worker_is_replaced_as_soon_as_it_has_been_stopped() {
+    let (mut pool, place) = pool("", &[OWN]);
+    pool.spec.max = 1;
+    for (seconds, cannot_stop, stopped, started) in [
+        (0, true, 0, 0),
+        (5, false, 1, 1),
+        (10, false, 1, 1),
+        (65, false, 2, 1),
+    ] {
+        place.0.lock().unwrap().cannot_stop = cannot_stop;
+        let mut demand = Demand {
+            lost: vec![OWN.into()],
+            ..demand(Vec::new())
+        };
+        step(&mut pool, &mut demand, seconds);
+        let place = place.0.lock().unwrap();
+        assert_eq!((place.stopped.len(), place.started.len()), (stopped, started));
+        assert_eq!(pool.view.obstacle.is_some(), cannot_stop);
     }
 }
 
@@ -280,6 +306,7 @@ fn a_later_pool_gets_only_what_the_first_one_does_not_deliver() {
             let queued = place.started.iter().map(|name| Listed {
                 name: name.clone(),
                 state: WorkerState::Queued(String::new()),
+                since_ms: None,
             });
             place.listed = Some(queued.collect());
             place.started.len()

@@ -163,6 +163,8 @@ impl Fleet {
             let _ = tokio::time::timeout(POLL, give_up.closed()).await;
         }
         block_in_place(|| Pool::dismiss(&mut self.pools, &self.coordinators));
+        // This completes the bill. If it fails, the next run does.
+        let _ = tokio::time::timeout(POLL, scaling.report(&mut self.pools)).await;
     }
 
     fn dead_end(&self) -> Option<String> {

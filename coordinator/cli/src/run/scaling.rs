@@ -11,6 +11,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
+use tokio::time::timeout;
 
 /// Interval between checks of the tasks and the workers.
 pub(crate) const POLL: Duration = Duration::from_secs(5);
@@ -24,6 +25,8 @@ pub(crate) struct Scaling {
     hours: Option<f64>,
     begin: Instant,
     is_silent: bool,
+    /// `None` until a coordinator has answered.
+    coordinators: Option<Coordinators>,
     /// Workers that the leader has reported during the previous check and this one.
     met: Arc<Mutex<Vec<WorkerView>>>,
 }
@@ -37,6 +40,7 @@ impl Scaling {
             hours,
             begin: Instant::now(),
             is_silent: false,
+            coordinators: None,
             met: Arc::default(),
         }
     }
@@ -49,13 +53,12 @@ impl Scaling {
     ) {
         let group = &self.group;
         let met = &self.met;
-        let views: Vec<PoolView> = pools.iter().map(Pool::view).collect();
-        let gone = pools.iter_mut().flat_map(Pool::gone).collect();
-        match ask(group, self.id, views.clone(), gone).await {
+        match self.report(pools).await {
             Ok((mut demand, id)) => {
                 self.is_silent = false;
                 Pool::count_hours(pools, &demand, self.hours);
                 let coordinators = coordinators(id);
+                let views = pools.iter().map(Pool::view).collect();
                 let now = self.begin.elapsed();
                 let of_last_check = met.lock().unwrap_or_else(PoisonError::into_inner).len();
                 let reports = tokio::spawn(keep_reporting(group.clone(), self.id, views, met.clone()));
@@ -72,6 +75,9 @@ impl Scaling {
                         .call(BuildsClient::drain, DrainRequest { worker, cancel })
                         .await;
                 }
+                self.coordinators = Some(coordinators);
+                // The bill and the tasks of ended workers must not wait for the next check, which repeats a report that fails.
+                let _ = self.report(pools).await;
             }
             // Without an answer, nothing is known about the tasks, so nothing is started or withdrawn.
             Err(error) if !self.is_silent => {
@@ -79,6 +85,24 @@ impl Scaling {
                 self.is_silent = true;
             }
             Err(_) => {}
+        }
+    }
+
+    /// Tells the leader about the pools, and watches their machines until it answers. Returns what [`ask`] returns.
+    pub(crate) async fn report(&self, pools: &mut [Pool]) -> anyhow::Result<(Demand, String)> {
+        let views = pools.iter().map(Pool::view).collect();
+        let gone = pools.iter_mut().flat_map(Pool::gone).collect();
+        let mut asking = std::pin::pin!(ask(&self.group, self.id, views, gone));
+        if let Ok(answer) = timeout(REPORT, &mut asking).await {
+            return answer.inspect(|_| pools.iter_mut().for_each(Pool::reported));
+        }
+        loop {
+            if let Some(coordinators) = &self.coordinators {
+                block_in_place(|| pools.iter_mut().for_each(|pool| pool.watch(coordinators)));
+            }
+            if let Ok(answer) = timeout(REPORT, &mut asking).await {
+                return answer;
+            }
         }
     }
 }

@@ -14,6 +14,8 @@ use crate::units::duration;
 pub struct Rates<'a> {
     /// The price of a worker hour.
     pub price: Option<f64>,
+    /// The most workers that are billed together.
+    pub workers_per_machine: u16,
     /// Times the build's net, if no earlier build has.
     pub timing: &'a dyn Fn(&Build) -> anyhow::Result<Option<Prices>>,
 }
@@ -23,14 +25,21 @@ pub fn highest_price(pools: &[PoolView]) -> Option<f64> {
     pools.iter().filter_map(|pool| pool.price).max_by(f64::total_cmp)
 }
 
+/// See [`Rates::workers_per_machine`].
+pub fn largest_machine(pools: &[PoolView]) -> u16 {
+    let paid = pools.iter().filter(|pool| pool.price != Some(0.0));
+    paid.map(PoolView::machine_workers).max().unwrap_or(1)
+}
+
 /// Converts a budget of money to worker time, as the leader will.
-pub(super) fn convert_budget(build: &mut Build, price: Option<f64>) -> anyhow::Result<()> {
+pub(super) fn convert_budget(build: &mut Build, rates: Rates) -> anyhow::Result<()> {
     if let Some(limit) = build.limit() {
         let spending = Spending {
-            price,
+            price: rates.price,
+            workers_per_machine: rates.workers_per_machine,
             ..Spending::default()
         };
-        match spending.grant(limit, 0) {
+        match spending.grant_to(build, limit, 0) {
             Ok(grant) => build.budget = Some(grant),
             Err(why) if build.joint.is_some() => anyhow::bail!(why),
             // Other builds plan the same work with any budget.

@@ -6,7 +6,6 @@ use crate::leader::scaling::tests::{core_with, worker};
 use crate::leader::{LeaseTerms, Logbook};
 use crate::ledger::State;
 use crate::view::PoolView;
-use imgcalc_cluster::Seen;
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::confirm::Confirm;
 use imgcalc_planning::plan::Work;
@@ -49,11 +48,6 @@ impl Group {
         let pool = PoolView {
             name: "p".into(),
             price,
-            seen: Seen {
-                idle: 2,
-                starting: 1,
-                ..Seen::default()
-            },
             ..PoolView::default()
         };
         let mut group = Group {
@@ -229,10 +223,12 @@ fn a_budget_holds_through_kills_and_a_raise_continues() {
 }
 
 #[test]
-fn money_includes_idle_and_starting_workers() {
+fn money_includes_idle_workers() {
     let refusal = Group::new(None).submit("9USD").unwrap_err().to_string();
     assert!(refusal.contains("no pool has a price"), "{refusal}");
     let mut group = Group::new(Some(PRICE));
+    // No task is for its class.
+    group.workers.push(worker("p-0000000000a", false));
     group.submit("1500USD").unwrap();
     group.run_until(|group| group.seconds > 300.0);
     group.change_leader();
@@ -240,6 +236,21 @@ fn money_includes_idle_and_starting_workers() {
     let bill = 3.0 * group.now_ms as f64 / 1e3;
     assert!((1000.0..1650.0).contains(&bill), "{bill}");
     assert!((group.shown.spent() - bill).abs() < 25.0, "{:?}", group.shown);
+}
+
+#[test]
+fn money_for_a_whole_machine_buys_the_test_too() {
+    let mut group = Group::new(Some(PRICE));
+    group.pools[0].workers_per_machine = Some(8);
+    for (number, facts) in group.workers.iter_mut().enumerate() {
+        facts.id.name = format!("p-0000000000a.{number}");
+    }
+    group.step();
+    group.submit("4000USD").unwrap();
+    assert_eq!(group.finish(), "done");
+    let bill = 8.0 * group.now_ms as f64 / 1e3;
+    assert!((2500.0..4200.0).contains(&bill), "{bill}");
+    assert!((group.shown.spent() - bill).abs() < 80.0, "{:?}", group.shown);
 }
 
 #[test]

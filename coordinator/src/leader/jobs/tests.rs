@@ -382,9 +382,9 @@ fn earlier_releases_get_nothing_that_they_cannot_read() {
 fn the_view_of_the_largest_step_is_small_and_counts_running_tasks() {
     let mut group = Group::drawn(STEP_TASKS_MAX, Activity::Answer);
     group.work(1);
-    for number in 0..300 {
-        let name = format!("w{number}");
-        let lease = group.lease(&name).unwrap();
+    let names = (0..300).map(|number| format!("w{number}"));
+    let leases: Vec<_> = names.map(|name| (group.lease(&name).unwrap(), name)).collect();
+    for (lease, name) in leases {
         let update = ProgressUpdate {
             worker: worker(&name, false).id,
             task: lease.id,

@@ -39,13 +39,14 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String, read_only: b
         }
         let earlier = gateway.build(&file.spec.name, true).await.ok();
         let ledger = gateway.overview().await.ok();
-        let price = ledger.and_then(|ledger| dry_run::highest_price(&ledger.overview.pools));
+        let pools = ledger.map_or(Vec::new(), |ledger| ledger.overview.pools.clone());
         // Planning takes a while, and so does access to a base.
         while_awaited(move |is_abandoned| {
             let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
             // A spec is planned while it is typed, which leaves no time for a timing.
             let rates = dry_run::Rates {
-                price,
+                price: dry_run::highest_price(&pools),
+                workers_per_machine: dry_run::largest_machine(&pools),
                 timing: &|_| Ok(None),
             };
             dry_run::dry_run(&file, None, None, earlier, rates, is_abandoned)

@@ -152,8 +152,8 @@ fn doing(seen: &Seen, name: &str) -> Doing {
     let here = seen.view.running.iter().any(|running| running.worker == name);
     match (here, &worker.task) {
         (true, _) => Doing::Work,
-        (false, Some(_)) => Doing::OtherWork,
-        (false, None) => Doing::Nothing,
+        (false, Some(_)) if !worker.is_silent => Doing::OtherWork,
+        (false, _) => Doing::Nothing,
     }
 }
 

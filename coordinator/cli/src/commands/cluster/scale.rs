@@ -2,7 +2,7 @@
 //!
 //! It keeps no state that matters. Workers carry the name of their pool, so after a restart it finds those that it
 //! started before. Workers exit on their own after being idle for a while. A busy worker is stopped only if its pool's
-//! hours are used up, or if it is running on this machine when this command exits.
+//! hours are used up, if the leader has lost it, or if it is running on this machine when this command exits.
 
 use crate::run::pools::file;
 use crate::run::scaling::{POLL, Scaling, ask};

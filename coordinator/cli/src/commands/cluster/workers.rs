@@ -64,11 +64,18 @@ fn table(workers: &[WorkerView]) -> Table {
     let row = |worker: &WorkerView| {
         let troubles = worker.troubles.iter().map(words);
         let troubles: Vec<String> = troubles.chain(worker.left_out.iter().cloned()).collect();
+        let state = if worker.is_silent {
+            "silent"
+        } else if worker.draining {
+            "draining"
+        } else {
+            "active"
+        };
         [
             worker.name.clone(),
             worker.machine.clone(),
             worker.hardware.clone().unwrap_or_else(|| "-".into()),
-            if worker.draining { "draining" } else { "active" }.into(),
+            state.into(),
             worker.task.clone().unwrap_or_else(|| "-".into()),
             progress::reads_words(&worker.reads).unwrap_or_else(|| "-".into()),
             if troubles.is_empty() {

@@ -3,7 +3,7 @@
 use crate::run::worker_program::time_net;
 use crate::show::budgets;
 use crate::show::output::{self, Exit, Output};
-use imgcalc_client::dry_run::{Rates, dry_run, highest_price};
+use imgcalc_client::dry_run::{Rates, dry_run, highest_price, largest_machine};
 use imgcalc_client::source::Source;
 use imgcalc_client::spec_file::{self};
 use imgcalc_client::submit::pool_size;
@@ -57,6 +57,7 @@ pub(crate) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
     };
     let rates = Rates {
         price: highest_price(&overview.pools),
+        workers_per_machine: largest_machine(&overview.pools),
         timing: &timing,
     };
     let mut found = dry_run(
