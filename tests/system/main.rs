@@ -2,6 +2,7 @@
 //! user namespaces, a cluster or a browser.
 
 mod bad_input;
+mod bill;
 mod budget;
 mod c;
 mod confirm;
