@@ -49,6 +49,7 @@ impl RentedPool {
             alive_at_ms: until_ms,
             charged_until_ms: from_ms,
             has_worked: false,
+            is_leaving: false,
             is_standing: false,
             is_claimed: false,
         });
@@ -87,8 +88,10 @@ impl RentedPool {
                 machine.alive_at_ms + UNLISTED_HEARTBEATS * heartbeat_ms <= here(census.listed_at_ms);
             let is_listed_as_ended = census.machines.get(name).is_some_and(|life| life.has_ended);
             if is_missed || is_listed_as_ended {
-                // It ended between its last sign of life and the one that was due next.
-                machine.alive_at_ms = now_ms.min(machine.alive_at_ms + heartbeat_ms / 2);
+                if !machine.is_leaving {
+                    // It ended between its last sign of life and the one that was due next.
+                    machine.alive_at_ms = now_ms.min(machine.alive_at_ms + heartbeat_ms / 2);
+                }
                 ended.push(name.clone());
             }
         }
@@ -178,6 +181,15 @@ impl Core {
         bill.silent_ms = silent
             .map(|(name, _)| (name.clone(), so_far_ms(name) + watched_ms))
             .collect();
+    }
+
+    /// Records the last sign of life of a registered worker that signs off.
+    pub(super) fn hear_leaving(&mut self, worker: &str, now_ms: u64) {
+        self.hear_machines(now_ms);
+        let pool = pool_of(worker).and_then(|pool| self.bill.fleet.pools.get_mut(pool));
+        if let Some(machine) = pool.and_then(|pool| pool.machines.get_mut(allocation_of(worker))) {
+            machine.is_leaving = true;
+        }
     }
 
     /// The machines of these pools whose workers have all been silent for as long as it takes to lose a task. Forgets those workers.

@@ -118,7 +118,7 @@ impl Core {
         let failure = Failure::new(FailureClass::Preempted, "the worker left");
         self.fail_all(|held| held.worker == *worker, &failure, now_ms);
         if self.workers.heard(worker, now_ms) {
-            self.hear_machines(now_ms);
+            self.hear_leaving(&worker.name, now_ms);
             self.workers.forget(&worker.name);
         }
     }

@@ -296,13 +296,13 @@ fn a_message_that_has_waited_for_a_frozen_leader_is_no_sign_of_life() {
     world.end(0);
     world.run(30);
     world.leader = frozen;
-    world.scaler = None;
+    let late = world.scaler.take();
     for _ in 0..20 {
         let (dead, now_ms) = (world.nodes[0].facts.id.clone(), world.now_ms);
         world.core().heard(&dead, now_ms);
         world.run(1);
     }
-    world.scaler = Some(BTreeMap::new());
+    world.scaler = late;
     world.run(SCALER_SECONDS);
     world.assert_true_bill();
 }

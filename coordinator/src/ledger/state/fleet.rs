@@ -44,6 +44,8 @@ pub struct Machine {
     pub charged_until_ms: u64,
     /// Whether one of its workers has ever registered.
     pub has_worked: bool,
+    /// Whether one has signed off, so that its last sign of life is its end.
+    pub is_leaving: bool,
     /// Whether its pool keeps it without work.
     pub is_standing: bool,
     /// Whether it has existed while a build ran.
