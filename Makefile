@@ -125,12 +125,12 @@ lint: setup-lint
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md; docs/benchmarks/README.md says when.
-BENCHES := cluster convert engine jpeg ledger loader papers search serve storage web
+BENCHES := cluster convert engine gpus jpeg ledger loader papers search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
 	$(KEEP_MEMORY) cargo bench --workspace --bench $* -- $(SECTIONS)
 
-bench-cluster bench-engine: setup
+bench-cluster bench-engine bench-gpus: setup
 bench-ledger bench-papers bench-serve bench-storage bench-web: build
 bench-ledger bench-serve: set-up-fashion-mnist
 bench-papers: python-release set-up-fashion-mnist set-up-coco set-up-pretrained set-up-pytorch-cpu

@@ -121,6 +121,8 @@ impl Provider for Local {
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {
         if let Some(pid) = self.running(name) {
             let _ = kill_process(pid, Signal::TERM);
+            // A suspended process would ignore that, and be billed until it is killed.
+            let _ = kill_process_group(pid, Signal::CONT);
         }
         Ok(())
     }

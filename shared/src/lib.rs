@@ -18,6 +18,7 @@ pub mod release;
 pub mod format;
 
 pub mod fit;
+pub mod serving;
 pub mod space;
 
 pub mod detection;

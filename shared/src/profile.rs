@@ -90,6 +90,16 @@ pub struct InferenceTime {
 }
 
 impl InferenceTime {
+    /// A forward pass alone. A coarse clock may have given it no time, which no result may have.
+    pub fn of_net(execute_us: f64) -> Self {
+        InferenceTime {
+            read_us: 0.0,
+            decode_us: 0.0,
+            transfer_us: 0.0,
+            execute_us: execute_us.max(1e-3),
+        }
+    }
+
     /// Combines the medians of access and execution.
     pub fn median(access: &Access, execute: &Timing) -> Self {
         InferenceTime {
@@ -234,6 +244,12 @@ pub fn hardware_class_devices(class: String, devices: u16) -> String {
         1 => class,
         _ => format!("{class}-d{devices}"),
     }
+}
+
+/// The number of devices that a worker of this class uses for a training.
+pub fn class_devices(class: &str) -> u16 {
+    let count = class.rsplit_once("-d").and_then(|(_, count)| count.parse().ok());
+    count.unwrap_or(1)
 }
 
 /// Converts to lower case, keeps letters and digits, and replaces everything else with single hyphens; at most 12 words.

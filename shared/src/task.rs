@@ -311,7 +311,7 @@ impl Task {
                 net(&task.net),
                 storages(&task.storages),
                 Release::V0_5.when(task.reference_net.is_some()),
-                Release::V0_6.when(task.on_source),
+                Release::V0_6.when(task.on_source || task.serving.is_some() || task.is_net_only),
                 task.reference_net.as_ref().map_or(Release::Af1066c7, net),
             ]),
             Task::Sizes(task) => storages(&task.storages),
@@ -329,6 +329,14 @@ impl Task {
             Task::Convert(task) => A55b8344.max(V0_3.when(task.run.is_some())),
             Task::Prediction(_) | Task::Conversion(_) => Release::V0_5,
         }
+    }
+
+    /// The number of GPUs that it is planned for. It also runs on fewer.
+    pub fn gpus(&self) -> u16 {
+        let Task::Train(task) = self else { return 1 };
+        task.hyper
+            .tuning_steps()
+            .map_or(1, |piece| 1 + piece.borrowed_gpus)
     }
 
     /// Its id at the version that this program runs. A build may use another version, so coordinators ask the build.

@@ -182,7 +182,7 @@ struct CUDAHooks final : CUDAHooksInterface {
     bool compiledWithCuDNN() const override { return true; }
     bool supportsDilatedConvolutionWithCuDNN() const override { return true; }
     bool supportsDepthwiseConvolutionWithCuDNN() const override { return true; }
-    bool supportsBFloat16ConvolutionWithCuDNNv8() const override { return true; }
+    bool supportsBFloat16ConvolutionWithCuDNNv8() const override { return capability() >= 8; }
     long versionCuDNN() const override { return 91900; }
     long versionRuntimeCuDNN() const override { return 91900; }
     long versionCUDART() const override { return 13000; }

@@ -22,6 +22,6 @@ int cuDeviceGetName(char *name, int length, int) {
     return snprintf(name, length, "%s", setting("STANDIN_MODEL", "Stand-in").c_str()), 0;
 }
 
-// 8 multiprocessors, and compute capability 7.0.
-int cuDeviceGetAttribute(int *value, int attribute, int) { return *value = attribute == 16 ? 8 : attribute == 75 ? 7 : 0, 0; }
+// 8 multiprocessors, and the major number of the compute capability.
+int cuDeviceGetAttribute(int *value, int attribute, int) { return *value = attribute == 16 ? 8 : attribute == 75 ? capability() : 0, 0; }
 }

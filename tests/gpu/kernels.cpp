@@ -141,7 +141,11 @@ void on_cpu(const c10::OperatorHandle &op, torch::jit::Stack *stack) {
             value = list;
         }
     }
-    if (among(name, {"_fused_sgd_", "_fused_adamw_"})) report("step");
+    if (among(name, {"_fused_sgd_", "_fused_adamw_"})) {
+        static const int step_ms = std::stoi(setting("STANDIN_STEP_MS", "0"));
+        usleep(1000 * step_ms);
+        report("step");
+    }
 }
 
 // For kernels that only change sizes and strides.
@@ -202,6 +206,9 @@ Tensor &copy(Tensor &to, const Tensor &from, bool non_blocking) {
     return to;
 }
 
+// Like tensor cores, convolutions add in 32 bits and round the sums. Most CPUs are very slow in 16 bits.
+Tensor wide(const Tensor &tensor) { return tensor.element_size() == 2 ? tensor.to(at::kFloat) : tensor; }
+
 // As in libtorch's cuDNN wrappers, both operands are first copied to a common layout if they are not in it.
 Tensor convolve(const char *name, const Tensor &input, const Tensor &weight, const Maybe &bias, IntArrayRef stride,
                 IntArrayRef padding, IntArrayRef dilation, int64_t groups, at::MemoryFormat format) {
@@ -209,8 +216,9 @@ Tensor convolve(const char *name, const Tensor &input, const Tensor &weight, con
     const Tensor x = input.contiguous(format), w = weight.contiguous(format);
     launch(name);
     Call call(name);
-    const Tensor made = at::convolution(call.host(x), call.host(w), call.host(bias), stride, padding, dilation, false, {0, 0}, groups);
-    return call.result(made.contiguous(format));
+    const Maybe b = bias && bias->defined() ? Maybe(wide(call.host(*bias))) : std::nullopt;
+    const Tensor made = at::convolution(wide(call.host(x)), wide(call.host(w)), b, stride, padding, dilation, false, {0, 0}, groups);
+    return call.result(made.to(input.scalar_type()).contiguous(format));
 }
 
 std::tuple<Tensor, Tensor> convolve_back(const char *name, const Tensor &input, const Tensor &gradient, const Tensor &weight,
@@ -220,10 +228,12 @@ std::tuple<Tensor, Tensor> convolve_back(const char *name, const Tensor &input, 
     launch(name, wanted[0] + wanted[1]);
     Call call(name);
     // The default layout, because oneDNN can write out of bounds with few channels in the other.
-    auto plain = [&](const Tensor &tensor) { return call.host(tensor).clone(at::MemoryFormat::Contiguous); };
+    auto plain = [&](const Tensor &tensor) { return wide(call.host(tensor)).clone(at::MemoryFormat::Contiguous); };
     auto [of_input, of_weight, unused] = at::convolution_backward(plain(g), plain(x), plain(w), std::nullopt, stride, padding,
                                                                   dilation, false, {0, 0}, groups, {wanted[0], wanted[1], false});
-    auto laid_out = [&](const Tensor &made, bool is_wanted) { return is_wanted ? call.result(made.clone(format)) : Tensor(); };
+    auto laid_out = [&](const Tensor &made, bool is_wanted) {
+        return is_wanted ? call.result(made.to(input.scalar_type()).clone(format)) : Tensor();
+    };
     return {laid_out(of_input, wanted[0]), laid_out(of_weight, wanted[1])};
 }
 

@@ -35,6 +35,9 @@ std::vector<int> numbers(const std::string &text) {
     return all;
 }
 
+// The major number of the compute capability.
+[[maybe_unused]] int capability() { return std::stoi(setting("STANDIN_CAPABILITY", "7")); }
+
 // Adds a line to this process's file in the folder STANDIN_LOG.
 __attribute__((unused, format(printf, 1, 2))) void note(const char *format, ...) {
     static const int file = !getenv("STANDIN_LOG") ? -1

@@ -6,8 +6,10 @@
 //
 //   STANDIN_GPUS=1             GPUs in the machine; CUDA_VISIBLE_DEVICES selects among them
 //   STANDIN_MODEL=NAME         their model
+//   STANDIN_CAPABILITY=7       their compute capability; from 8 on, they have bfloat16
 //   STANDIN_DRIVER=13000       the newest CUDA that the driver supports
 //   STANDIN_MIB=81920          memory of each; "a,b" gives each GPU its own size
+//   STANDIN_STEP_MS=0          a delay in each optimiser step, so that a small training lasts long without using the CPU
 //   STANDIN_LOG=FOLDER         one file per process, with counts after each optimiser step and each synchronize()
 //   STANDIN_TRACE=1            also logs every launch
 //   STANDIN_FAIL=N:TEXT        launch N and all later work fail with this text, as after a fatal CUDA error

@@ -32,6 +32,7 @@ fn a_worker_of_another_release_is_refused() {
         base: None,
         process: 1,
         temporary: false,
+        gpu: None,
         versions: Default::default(),
     };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -34,8 +34,9 @@ use imgcalc_proto::PROTOCOL;
 use imgcalc_proto::client::CallError;
 use imgcalc_proto::security::{Credentials, CredentialsError, LineError, Role};
 use imgcalc_proto::v1::workers_client::WorkersClient;
-use imgcalc_proto::v1::{Assignment, LeaseRequest, RegisterRequest};
+use imgcalc_proto::v1::{Assignment, LeaseRequest, RegisterRequest, SharedGpu};
 use imgcalc_shared::attempt::Reads;
+use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task, Versions};
 use leftovers::Leftovers;
 use link::{CALL_LIMIT, Link, Patience};
@@ -76,6 +77,8 @@ pub struct Options {
     pub device: Device,
     /// The value of `CUDA_VISIBLE_DEVICES` for each worker. If it is empty, they keep that of this process.
     pub gpus: Vec<String>,
+    /// See [`crate::gpus::group`].
+    pub gpu_group: String,
     /// Number of devices that a training may use in parallel.
     pub devices: u16,
     /// Number of workers in this process, each with its own threads and devices. If there are several, their names end in
@@ -227,7 +230,15 @@ async fn start_and_work(
         Some(number) => format!("{name}.{number}"),
         None => name,
     };
+    // NCCL cannot join slices of GPUs.
+    let can_lend =
+        |gpu: &String| class_has_gpu(&hardware) && options.devices == 1 && !gpu.starts_with("MIG-");
+    let gpu = gpus.clone().filter(can_lend).map(|name| SharedGpu {
+        group: options.gpu_group,
+        name,
+    });
     let identity = RegisterRequest {
+        gpu,
         protocol: PROTOCOL,
         name,
         machine,
@@ -282,9 +293,17 @@ struct Agent {
 /// An idle runner that is kept for the next task of the same build.
 struct Warm {
     runner: Runner,
+    purpose: Purpose,
+    idle_since: Instant,
+}
+
+/// What a runner was started for.
+#[derive(PartialEq)]
+struct Purpose {
     build: String,
     base: String,
-    idle_since: Instant,
+    /// The GPUs of other workers that it uses too.
+    lent_gpus: Vec<String>,
 }
 
 impl Agent {
@@ -339,6 +358,10 @@ impl Agent {
         if reply.unknown_worker {
             self.link.forget_worker();
         }
+        if reply.is_lending {
+            let _busy = self.clock.busy();
+            cool(&mut self.warm).await;
+        }
         if reply.drain {
             self.shutdown.ask("the coordinator is draining the worker");
         }
@@ -354,7 +377,11 @@ impl Agent {
             }
         };
         let Assignment {
-            token, base, build, ..
+            token,
+            base,
+            build,
+            lent_gpus,
+            ..
         } = assignment;
         let id = task.id();
         tracing::info!(task = id.0.short(), token, build, "starting: {task}");
@@ -365,7 +392,14 @@ impl Agent {
         };
         let (result, reads) = match self.refusal(&task, &base) {
             Some(failure) => (Err(failure), Reads::default()),
-            None => self.attempt(job, &build, &base).await?,
+            None => {
+                let purpose = Purpose {
+                    build,
+                    base: base.clone(),
+                    lent_gpus,
+                };
+                self.attempt(job, purpose).await?
+            }
         };
         tracing::info!(
             task = id.0.short(),
@@ -392,17 +426,15 @@ impl Agent {
     async fn attempt(
         &mut self,
         job: Job,
-        build: &str,
-        base: &str,
+        purpose: Purpose,
     ) -> Result<(Result<Outcome, Failure>, Reads), CallError> {
         let mut reporter = Reporter::start(self.link.clone(), job.task.id(), job.token);
-        let result = match self.runner_for(&job.task, build, base).await {
+        let result = match self.runner_for(&job.task, &purpose).await {
             Ok(runner) => {
                 let (result, runner) = attempt::run(runner, job, &mut reporter, &mut self.shutdown).await?;
                 self.warm = runner.map(|runner| Warm {
                     runner,
-                    build: build.to_string(),
-                    base: base.to_string(),
+                    purpose,
                     idle_since: Instant::now(),
                 });
                 result
@@ -413,16 +445,20 @@ impl Agent {
     }
 
     /// The warm runner if it can be reused, otherwise a new one. A trainer does every task, so a build changes programs only once.
-    async fn runner_for(&mut self, task: &Task, build: &str, base: &str) -> std::io::Result<Runner> {
+    async fn runner_for(&mut self, task: &Task, purpose: &Purpose) -> std::io::Result<Runner> {
         let needs_trainer = stages::needs_trainer(task);
         if let Some(mut warm) = self.warm.take() {
             let is_able = warm.runner.is_trainer || !needs_trainer;
-            if is_able && warm.build == build && warm.base == base && warm.runner.is_alive() {
+            if is_able && warm.purpose == *purpose && warm.runner.is_alive() {
                 return Ok(warm.runner);
             }
             warm.runner.end().await;
         }
-        Runner::spawn(&self.recipe, base, needs_trainer)
+        Runner::spawn(
+            &self.recipe.with_lent(&purpose.lent_gpus),
+            &purpose.base,
+            needs_trainer,
+        )
     }
 }
 

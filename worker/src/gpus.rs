@@ -2,6 +2,8 @@
 
 use anyhow::ensure;
 use imgcalc_infer::{Device, Runtime};
+use imgcalc_shared::digest::Digest;
+use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 /// Environment variable that lists the GPUs that a process can use, in order.
@@ -67,6 +69,17 @@ impl Division {
         };
         Ok((0..self.workers).map(of_worker).collect())
     }
+}
+
+/// A name for the workers that can use each other's GPUs: those of this process, or with a turn, all that its parent has started.
+pub fn group(has_turn: bool) -> String {
+    let owner = if has_turn {
+        std::os::unix::process::parent_id().into()
+    } else {
+        // Processes in different containers may have the same id.
+        RandomState::new().hash_one(std::process::id())
+    };
+    Digest::of_value(&(owner, std::env::var(VISIBLE).ok())).to_string()
 }
 
 pub(crate) fn check_count(needed: usize, gpus: usize) -> anyhow::Result<()> {

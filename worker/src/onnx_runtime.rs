@@ -62,6 +62,14 @@ pub fn on_cpu() -> anyhow::Result<Runtime> {
     load(false, crate::hardware::cores().into())
 }
 
+/// On the first usable GPU of this process. It never falls back to the CPU.
+pub fn on_gpu(threads: usize) -> anyhow::Result<Runtime> {
+    let runtime = on_cpu()?.with_threads(threads);
+    let usable = usable_gpus(&runtime, 1);
+    ensure!(!usable.is_empty(), "{}", why_no_gpu().unwrap_or_default());
+    Ok(runtime.on_gpus(&usable))
+}
+
 fn gpus() -> &'static [u8] {
     GPUS.get()
         .filter(|gpus| !gpus.is_empty())

@@ -9,14 +9,16 @@ use crate::target::Target;
 use crate::{first_weights, known_build, notes};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Wanted;
-use imgcalc_coordinator::view::{Overview, PoolView, WorkerView, pool_of};
+use imgcalc_coordinator::view::{Overview, PoolView, WorkerView, allocation_of, pool_of};
 use imgcalc_planning::build::{BuildId, TimedOn};
+use imgcalc_planning::methods::tournament::settings::Node;
 use imgcalc_program::{note, printable};
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{AdoptRequest, AmendRequest, SubmitRequest};
 use imgcalc_shared::profile::commonest_class;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -50,7 +52,11 @@ pub async fn submit(
     let surroundings = spec_file::surroundings(file, dataset, hardware)?;
     let overview = source.overview().await?;
     let pool = pool_size(&overview).max(file.spec.workers.count.into());
-    let mut build = file.spec.resolve(&surroundings)?.on_workers(pool);
+    let mut build = file
+        .spec
+        .resolve(&surroundings)?
+        .on_workers(pool)
+        .on_nodes(node(&overview));
     build.is_pinned = is_pinned;
     if let (Some(confirm), Some(_)) = (&mut build.confirm, &recorded) {
         confirm.hardware = timing_class(&source.overview().await?, &build.hardware);
@@ -143,6 +149,30 @@ pub fn pool_size(overview: &Overview) -> usize {
         .count();
     let room = |pool: &PoolView| pool.max.saturating_sub(pool.seen.busy + pool.seen.idle);
     present + overview.pools.iter().map(room).sum::<usize>()
+}
+
+/// The largest machine that a group has, or that its pools can add.
+fn node(overview: &Overview) -> Node {
+    let mut workers: BTreeMap<&str, u16> = BTreeMap::new();
+    for worker in &overview.workers {
+        *workers.entry(allocation_of(&worker.name)).or_default() += 1;
+    }
+    let billed_workers = overview
+        .pools
+        .iter()
+        .map(PoolView::machine_workers)
+        .max()
+        .unwrap_or(1);
+    // The workers of a local pool reach each other's GPUs too.
+    let local = overview.pools.iter().filter(|pool| pool.place == "local");
+    let of_local = local.map(|pool| pool.max.try_into().unwrap_or(u16::MAX));
+    Node {
+        gpus: workers
+            .into_values()
+            .chain(of_local)
+            .fold(billed_workers, u16::max),
+        billed_workers,
+    }
 }
 
 /// The hardware class of each worker and pool that has reported one.

@@ -34,6 +34,7 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::check_shape;
 use imgcalc_shared::release::Release;
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::space::Space;
 use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start, Storage};
 use imgcalc_shared::training::{Hyper, InputShape, Measure, Net, Representation};
@@ -364,6 +365,21 @@ impl Build {
     /// profiles.
     pub fn epoch_cost(&self, shape: InputShape) -> f64 {
         shape.values() as f64 / self.pixel_shape().values() as f64
+    }
+
+    /// Where its answer must keep its time, if its method times nets there.
+    pub fn serving(&self) -> Option<Serving> {
+        self.method().facts(self).serving
+    }
+
+    /// The number of images in a batch when its nets are timed.
+    pub fn timed_batch(&self) -> u32 {
+        self.serving().map_or(self.batch, |serving| serving.batch)
+    }
+
+    /// The same for its profile.
+    pub(crate) fn profiled_batch(&self) -> u32 {
+        self.batch.min(self.method().facts(self).profiled_batch_max)
     }
 
     /// Hyper-parameters for a training. `from_parent` says whether it starts from another format's weights.

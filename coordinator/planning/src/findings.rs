@@ -6,6 +6,7 @@ use crate::confirm::result::Confirmation;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::profile::{AccessProfile, ExecuteProfile, InferenceTime};
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Encoding, Files, Storage, TaskId, Trained};
 use imgcalc_shared::training::{InputShape, Net};
 use serde::{Deserialize, Serialize};
@@ -77,6 +78,8 @@ pub struct BestSoFar {
     pub time_us: f64,
     pub time: Option<TimeBudget>,
     pub time_us_max: f64,
+    /// How that time was measured.
+    pub serving: Serving,
 }
 
 /// A net that was trained in full on one format.

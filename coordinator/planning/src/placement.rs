@@ -28,6 +28,9 @@
 //! 9. **The training that most work waits for gets the most GPUs.** Before rules 5 and 6, a training takes the free
 //!    worker with the most GPUs, and by rule 4 the longest path chooses first. Baselines and compared strategies may be ready
 //!    earlier, so they leave one such worker free if another will do. Other tasks use one GPU, and take the worker with the fewest.
+//! 10. **A training that is planned for several GPUs borrows them** from idle workers of the same group, which then get no task. The
+//!     largest such trainings choose first, each the fullest group that has enough. With too few, it starts on those, unless
+//!     the group's workers are still registering.
 //!
 //! The same problem always has the same solution.
 
@@ -38,7 +41,7 @@ mod tests;
 use crate::plan::{Planned, Stage};
 use board::Board;
 use imgcalc_shared::format::Family;
-use imgcalc_shared::profile::class_has_gpu;
+use imgcalc_shared::profile::{class_devices, class_has_gpu};
 use imgcalc_shared::task::{Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -85,6 +88,8 @@ pub struct Ready {
     /// The family whose columns it reads or makes.
     pub family: Option<Family>,
     pub gpus: GpuDemand,
+    /// The most GPUs that it borrows from other workers.
+    pub borrowed_gpus: usize,
 }
 
 /// Which worker suits a task, if workers differ in their GPUs.
@@ -115,6 +120,28 @@ pub struct Worker {
     pub busy: Option<Busy>,
     /// The task it finished last, whose data may still be loaded.
     pub last: Option<Last>,
+    /// `None` if no other worker can use its GPU.
+    pub gpu: Option<SharedGpu>,
+    /// Whether it has registered so recently that other workers of its machine may still follow.
+    pub is_new: bool,
+}
+
+/// A GPU that its worker can lend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SharedGpu {
+    /// The same for all workers of a machine that can use each other's GPUs.
+    pub group: Arc<str>,
+    /// What those call it. Workers that share a GPU have the same name.
+    pub name: Arc<str>,
+}
+
+/// A task and its worker, by their indices.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Placed {
+    pub task: usize,
+    pub worker: usize,
+    /// The workers whose GPUs it uses too.
+    pub lenders: Vec<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,13 +153,9 @@ pub enum Busy {
 }
 
 impl Worker {
-    /// Whether it has a GPU, and the devices that its trainings use. Its hardware class ends in their number, such as `-d4`.
+    /// Whether it has a GPU, and the devices that its trainings use.
     fn devices(&self) -> (bool, u16) {
-        let count = self
-            .hardware
-            .rsplit_once("-d")
-            .and_then(|(_, count)| count.parse().ok());
-        (class_has_gpu(&self.hardware), count.unwrap_or(1))
+        (class_has_gpu(&self.hardware), class_devices(&self.hardware))
     }
 }
 
@@ -168,13 +191,13 @@ impl Ready {
                 (Task::Train(_), _) => GpuDemand::Most,
                 _ => GpuDemand::One,
             },
+            borrowed_gpus: usize::from(planned.task.gpus()) - 1,
         }
     }
 }
 
-/// Assigns tasks to waiting workers. Returns pairs of indices (task, worker), each task and each worker at most
-/// once.
-pub fn place(problem: &Problem) -> Vec<(usize, usize)> {
+/// Assigns tasks to waiting workers. Each task and each worker occurs at most once.
+pub fn place(problem: &Problem) -> Vec<Placed> {
     let mut board = Board::of(problem);
     // By priority, then by build. The tasks of a build are sorted below.
     let mut levels: BTreeMap<i32, BTreeMap<usize, Vec<usize>>> = BTreeMap::new();
@@ -185,7 +208,12 @@ pub fn place(problem: &Problem) -> Vec<(usize, usize)> {
     for level in levels.values_mut().rev() {
         for queue in level.values_mut() {
             // The sort is stable: tasks with equal paths stay in the order of their plan.
-            queue.sort_by(|a, b| problem.tasks[*b].path.total_cmp(&problem.tasks[*a].path));
+            queue.sort_by(|a, b| {
+                let [a, b] = [a, b].map(|task| &problem.tasks[*task]);
+                b.borrowed_gpus
+                    .cmp(&a.borrowed_gpus)
+                    .then(b.path.total_cmp(&a.path))
+            });
         }
         for queue in level.values() {
             board.reserve_machines(queue);

@@ -51,7 +51,7 @@ pub use prices::{PartDone, Prices};
 pub use rehearsal::{Rehearsal, Unrehearsed, ready_after, rehearse, rehearse_at};
 pub use results::{Ended, Results};
 pub use resumable::Resumable;
-pub use scaling::{Scaling, SimulatedPool, Timeline};
+pub use scaling::{Scaling, Timeline};
 use serde::{Deserialize, Serialize};
 pub use stage::Stage;
 use std::collections::{BTreeMap, BTreeSet};

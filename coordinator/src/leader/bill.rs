@@ -147,8 +147,12 @@ impl Core {
         let last_builds = self.bill.fleet.last_builds.clone();
         let mut working: BTreeMap<&str, Vec<&BuildId>> = BTreeMap::new();
         for (_, held) in self.workers.held.iter() {
-            let on_machine = working.entry(allocation_of(&held.worker.name)).or_default();
-            on_machine.push(&held.build);
+            for worker in held.lenders.iter().chain([&held.worker.name]) {
+                working
+                    .entry(allocation_of(worker))
+                    .or_default()
+                    .push(&held.build);
+            }
         }
         let bill = &mut self.bill;
         bill.charged_at_ms = now_ms;

@@ -52,9 +52,10 @@ impl Core {
         let known = |build: &BuildId| self.agendas.get(build).map(Agenda::counts);
         let mut workers = self.worker_views();
         for worker in &mut workers {
-            let mut attempts = self.workers.held.of_worker(&worker.name);
+            let own = self.workers.held.of_worker(&worker.name).map(|(_, held)| held);
+            let mut attempts = own.chain(self.workers.held.borrowing_from(&worker.name));
             worker.is_silent =
-                worker.task.is_some() && attempts.all(|(_, held)| self.is_overdue(held.alive_at_ms, now_ms));
+                worker.task.is_some() && attempts.all(|held| self.is_overdue(held.alive_at_ms, now_ms));
         }
         let mut pools = self.pools.views(now_ms);
         for pool in &mut pools {
@@ -95,6 +96,7 @@ impl Core {
             let is_of_process = |held: &&Held| facts.is_none_or(|facts| held.worker == facts.id);
             let task = held.of_worker(name).map(|(_, held)| held).find(is_of_process);
             let id = facts.map(|facts| &facts.id).or(task.map(|held| &held.worker));
+            let task = task.or(held.borrowing_from(name));
             let machine = facts.map(|facts| facts.machine.to_string());
             let machine = machine
                 .or_else(|| Some(task?.machine.clone()))

@@ -14,6 +14,8 @@ pub(super) struct Held {
     pub(super) what: String,
     pub(super) profile: bool,
     pub(super) worker: WorkerId,
+    /// The workers whose GPUs it uses too.
+    pub(super) lenders: Vec<String>,
     pub(super) machine: String,
     pub(super) build: BuildId,
     /// Number of the worker's request that the lease answered.
@@ -32,6 +34,7 @@ pub(super) struct Held {
 pub(super) struct HeldAttempts {
     by_token: BTreeMap<u64, Held>,
     of_worker: BTreeMap<String, BTreeSet<u64>>,
+    of_lender: BTreeMap<String, BTreeSet<u64>>,
     of_task: BTreeMap<TaskId, BTreeSet<u64>>,
     of_build: BTreeMap<BuildId, usize>,
 }
@@ -48,6 +51,7 @@ impl Held {
                 name: attempt.worker.clone(),
                 process: attempt.process,
             },
+            lenders: attempt.lenders.clone(),
             machine: attempt.machine.clone(),
             build: attempt.build.clone(),
             sequence: attempt.sequence,
@@ -75,6 +79,9 @@ impl HeldAttempts {
             .entry(held.worker.name.clone())
             .or_default()
             .insert(token);
+        for lender in &held.lenders {
+            self.of_lender.entry(lender.clone()).or_default().insert(token);
+        }
         self.of_task.entry(held.task).or_default().insert(token);
         *self.of_build.entry(held.build.clone()).or_default() += 1;
         self.by_token.insert(token, held);
@@ -83,6 +90,9 @@ impl HeldAttempts {
     pub(super) fn remove(&mut self, token: u64) -> Option<Held> {
         let held = self.by_token.remove(&token)?;
         forget(&mut self.of_worker, &held.worker.name, token);
+        for lender in &held.lenders {
+            forget(&mut self.of_lender, lender, token);
+        }
         forget(&mut self.of_task, &held.task, token);
         if let Some(count) = self.of_build.get_mut(&held.build) {
             *count -= 1;
@@ -122,6 +132,11 @@ impl HeldAttempts {
     pub(super) fn of_worker(&self, worker: &str) -> impl Iterator<Item = (u64, &Held)> {
         let tokens = self.of_worker.get(worker).into_iter().flatten();
         tokens.map(|token| (*token, &self.by_token[token]))
+    }
+
+    /// The attempt that uses the GPU of this other worker.
+    pub(super) fn borrowing_from(&self, lender: &str) -> Option<&Held> {
+        Some(&self.by_token[self.of_lender.get(lender)?.first()?])
     }
 
     /// Attempts of one process, oldest first.

@@ -6,6 +6,7 @@ use crate::view::{BuildView, Demand, JobView, Metrics, Overview, PoolView, Remov
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::job::Job;
+use imgcalc_planning::placement::SharedGpu;
 use imgcalc_shared::attempt::{Progress, Reads, Verdict, Warnings};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId, Versions};
@@ -61,6 +62,8 @@ pub struct WorkerFacts {
     pub temporary: bool,
     /// The version that it runs of each kind of task.
     pub versions: Versions,
+    /// `None` if no other worker can use its GPU.
+    pub gpu: Option<SharedGpu>,
 }
 
 /// Answer to a worker that asks for work.
@@ -69,6 +72,8 @@ pub enum WorkReply {
     Lease(Box<Lease>),
     /// There is no work at present.
     Nothing,
+    /// There is none either, because another worker uses its GPU.
+    Lending,
     /// The worker must register first.
     UnknownWorker,
     /// The worker must shut down.
@@ -98,6 +103,8 @@ pub struct Lease {
     pub build: BuildId,
     /// Weights or state of the task that this one starts from; `None` if there is none.
     pub weights: Option<ObjectRef>,
+    /// The names of the other workers' GPUs that it may use.
+    pub lent_gpus: Vec<String>,
 }
 
 /// A worker's report on a running attempt.

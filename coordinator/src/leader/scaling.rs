@@ -53,7 +53,10 @@ impl Core {
     /// For each pool, the hours that its workers have spent on tasks.
     fn hours(&self, pools: &[PoolView], now_ms: u64) -> BTreeMap<String, f64> {
         let held = self.workers.held.iter().map(|(_, held)| held);
-        let running = held.map(|held| (&held.worker.name, held.so_far(now_ms)));
+        let running = held.flat_map(|held| {
+            let workers = held.lenders.iter().chain([&held.worker.name]);
+            workers.map(move |worker| (worker, held.so_far(now_ms)))
+        });
         let ended = self.state.worked_ms().iter();
         let ended = ended.map(|(worker, ms)| (worker, Duration::from_millis(*ms)));
         let mut hours: BTreeMap<String, f64> = BTreeMap::new();
@@ -76,7 +79,11 @@ impl Core {
             for planned in agenda.ready().into_iter().flatten() {
                 if self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
                     let of_class = tasks.entry((planned.class(), base, suits_any_base)).or_default();
-                    of_class.push(agenda.pace().expected(planned));
+                    // A training on several GPUs needs a worker for each.
+                    of_class.extend(std::iter::repeat_n(
+                        agenda.pace().expected(planned),
+                        planned.task.gpus().into(),
+                    ));
                 }
             }
             let trials = self.further_trials(id);
@@ -284,6 +291,7 @@ pub(super) mod tests {
             base: Some("elsewhere".into()),
             temporary,
             versions: imgcalc_shared::task::Versions::current().clone(),
+            gpu: None,
         }
     }
 

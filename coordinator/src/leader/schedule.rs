@@ -1,6 +1,9 @@
 //! Decisions that follow from time and new results: new plans, work for waiting workers, and more slots for
 //! searches.
 
+#[cfg(test)]
+mod tests;
+
 use super::agenda::Agenda;
 use super::core::Core;
 use super::held::Held;
@@ -199,13 +202,14 @@ impl Core {
         let (problem, tasks) = self.problem(&ready, &names, now_ms);
         let granted: Vec<_> = place(&problem)
             .into_iter()
-            .map(|(task, at)| {
-                let (build, task) = tasks[task];
-                (build.clone(), task.clone(), names[at].clone())
+            .map(|placed| {
+                let (build, task) = tasks[placed.task];
+                let lenders = Vec::from_iter(placed.lenders.iter().map(|&at| names[at].clone()));
+                (build.clone(), task.clone(), names[placed.worker].clone(), lenders)
             })
             .collect();
-        for (build, task, worker) in granted {
-            self.grant(build, task, &worker, now_ms);
+        for (build, task, worker, lenders) in granted {
+            self.grant(build, task, &worker, lenders, now_ms);
         }
     }
 
@@ -295,7 +299,10 @@ impl Core {
     fn worker(&self, name: &str, index: &BTreeMap<&BuildId, usize>, now_ms: u64) -> Worker {
         let known = &self.workers.known[name];
         let busy = self.workers.held.of_process(&known.facts.id).next();
-        let busy = busy.map(|(_, held)| Busy::of(held.profile));
+        let busy = busy
+            .map(|(_, held)| held)
+            .or(self.workers.held.borrowing_from(name));
+        let busy = busy.map(|held| Busy::of(held.profile));
         // The last task matters only for an idle worker.
         let last = known.finished.as_ref().filter(|_| busy.is_none());
         let last = last.and_then(|finished| {
@@ -315,6 +322,8 @@ impl Core {
                 || self.exclusions.is_excluded(&known.facts.machine, now_ms),
             busy,
             last,
+            gpu: known.facts.gpu.clone(),
+            is_new: known.is_new(now_ms),
         }
     }
 
@@ -344,7 +353,7 @@ impl Core {
         !narrow.is_empty()
     }
 
-    fn grant(&mut self, build: BuildId, task: Task, worker: &str, now_ms: u64) {
+    fn grant(&mut self, build: BuildId, task: Task, worker: &str, lenders: Vec<String>, now_ms: u64) {
         let Some(known) = self.workers.known.get(worker) else {
             return;
         };
@@ -355,13 +364,27 @@ impl Core {
             process: known.facts.id.process,
             machine: known.facts.machine.to_string(),
             sequence: known.asking.as_ref().map_or(0, |question| question.sequence),
+            lenders: lenders.clone(),
             at_ms: now_ms,
         };
         let Effect::Leased { task: id, token } = self.propose(command) else {
             return;
         };
         let base = self.state.builds()[&build].build.base().into();
+        let gpu_of = |lender: &String| {
+            Some(
+                self.workers
+                    .known
+                    .get(lender)?
+                    .facts
+                    .gpu
+                    .as_ref()?
+                    .name
+                    .to_string(),
+            )
+        };
         let lease = Lease {
+            lent_gpus: lenders.iter().filter_map(gpu_of).collect(),
             id,
             weights: self.first_weights(&task),
             task,
@@ -375,6 +398,11 @@ impl Core {
         }
         if let Some(question) = self.workers.take_question(worker) {
             self.reply(question.reply, Ok(WorkReply::Lease(Box::new(lease))));
+        }
+        for lender in &lenders {
+            if let Some(question) = self.workers.take_question(lender) {
+                self.reply(question.reply, Ok(WorkReply::Lending));
+            }
         }
     }
 

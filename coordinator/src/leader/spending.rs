@@ -39,7 +39,7 @@ impl Core {
     pub(super) fn spending(&self, id: &BuildId, now_ms: u64) -> Spending {
         let mut account = self.state.account(id);
         for held in self.attempts_of(id) {
-            account.add(held.started_at_ms, self.ran_until_ms(held, now_ms));
+            account.add(held.started_at_ms, self.ran_until_ms(held, now_ms), &held.lenders);
         }
         account.reading.money += self.bill.unrecorded(id, now_ms);
         account.reading.price = self.bill.price.or(account.reading.price);
@@ -54,7 +54,11 @@ impl Core {
     pub(super) fn recorded_spending(&self, id: &BuildId) -> Spending {
         let mut account = self.state.account(id);
         for held in self.attempts_of(id) {
-            account.add(held.started_at_ms, held.alive_at_ms.min(account.reading.at_ms));
+            account.add(
+                held.started_at_ms,
+                held.alive_at_ms.min(account.reading.at_ms),
+                &held.lenders,
+            );
         }
         self.state.spending_with(id, account)
     }

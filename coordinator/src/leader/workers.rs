@@ -20,6 +20,9 @@ pub(super) const IDLE_MS_MIN: u64 = 2_000;
 /// Minimum time that a new worker stays registered, in ms. If its scaler never saw it, it would count as a failed start.
 pub(super) const REGISTERED_MS_MIN: u64 = 10_000;
 
+/// How long the other workers of a machine may take to register after its first one, in ms.
+const ARRIVAL_MS: u64 = 15_000;
+
 /// A worker that holds nothing is forgotten after this many ms without a message.
 const SILENT_MS_MAX: u64 = 60_000;
 
@@ -84,6 +87,11 @@ pub(super) struct Finished {
 }
 
 impl KnownWorker {
+    /// Whether other workers of its machine may still be about to register.
+    pub(super) fn is_new(&self, now_ms: u64) -> bool {
+        self.registered_at_ms.abs_diff(now_ms) < ARRIVAL_MS
+    }
+
     /// When its process was last known to exist. The connection of an idle worker closes when it exits.
     pub(super) fn alive_at_ms(&self, now_ms: u64) -> u64 {
         let is_connected = self
@@ -233,7 +241,11 @@ impl Workers {
                 && known.registered_at_ms + REGISTERED_MS_MIN <= now_ms
                 && known.idle_since_ms.is_some_and(|since| since + idle_ms <= now_ms)
         };
-        let asking = self.asking.iter().cloned();
+        let asking = self
+            .asking
+            .iter()
+            .filter(|name| self.held.borrowing_from(name).is_none())
+            .cloned();
         asking.partition(|name| self.known.get(name).is_some_and(may_end))
     }
 
@@ -278,7 +290,11 @@ impl Workers {
         }
         for name in due {
             if let Some(question) = self.take_question(&name) {
-                let _ = question.reply.send(Ok(WorkReply::Nothing));
+                let reply = self
+                    .held
+                    .borrowing_from(&name)
+                    .map_or(WorkReply::Nothing, |_| WorkReply::Lending);
+                let _ = question.reply.send(Ok(reply));
             }
         }
         silent.iter().for_each(|name| self.forget(name));

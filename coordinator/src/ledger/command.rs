@@ -81,6 +81,9 @@ pub enum Command {
         machine: String,
         /// Number of the worker's request that this lease answers.
         sequence: u64,
+        /// The workers whose GPUs it uses too.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        lenders: Vec<String>,
         at_ms: u64,
     },
     /// Commits the result of an attempt.
@@ -127,6 +130,7 @@ impl Command {
                 let latest = records.iter().map(|record| record.task.release()).max();
                 latest.map_or(FIRST_FORMAT, Release::ledger_format)
             }
+            Command::Lease { lenders, .. } if !lenders.is_empty() => Release::V0_6.ledger_format(),
             Command::Direct { .. }
             | Command::Retry { .. }
             | Command::Finish { .. }

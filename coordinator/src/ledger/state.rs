@@ -277,6 +277,7 @@ impl State {
                     process,
                     machine,
                     sequence,
+                    lenders,
                     at_ms,
                 },
                 Decision::Lease { task: id, token },
@@ -288,6 +289,7 @@ impl State {
                     machine: machine.clone(),
                     build: build.clone(),
                     sequence: *sequence,
+                    lenders: lenders.clone(),
                     started_at_ms: *at_ms,
                     failure: None,
                     failed_at_ms: None,
@@ -471,15 +473,17 @@ impl State {
 fn took(attempts: &[Attempt], token: u64, until_ms: u64) -> Option<(BuildId, MachineTime)> {
     let last = attempts.iter().find(|attempt| attempt.token == token)?;
     let of_build = attempts.iter().filter(|attempt| attempt.build == last.build);
+    let mut lent_ms = 0;
     let spans = of_build.filter_map(|attempt| {
         let until = match attempt.token == token {
             true => until_ms,
             false => attempt.failed_at_ms?,
         };
+        lent_ms += attempt.lenders.len() as u64 * until.saturating_sub(attempt.started_at_ms);
         Some((attempt.started_at_ms, until))
     });
     let spans = spans.collect();
-    Some((last.build.clone(), MachineTime { spans }))
+    Some((last.build.clone(), MachineTime { spans, lent_ms }))
 }
 
 fn refused(reason: String) -> Effect {

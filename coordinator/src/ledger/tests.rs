@@ -106,6 +106,7 @@ fn lease(build: &Build, task: &Task, worker: &str) -> Command {
         process: 0,
         machine: "h".into(),
         sequence: 0,
+        lenders: Vec::new(),
         at_ms: 1,
     }
 }
@@ -195,6 +196,7 @@ fn a_late_result_is_accepted_while_its_task_has_none_and_never_replaces_another(
         process: 0,
         machine: "h".into(),
         sequence: 0,
+        lenders: Vec::new(),
         at_ms: 2,
     };
     let complete = |token| Command::Complete {

@@ -170,6 +170,7 @@ fn lease(nodes: &mut [Node<SimulatedDisk>], leader: usize) -> Lease {
         hardware: "cpu".into(),
         base: None,
         temporary: false,
+        gpu: None,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     let register = Request::Register { worker: facts, reply };

@@ -92,6 +92,7 @@ async fn register(leader: &Peer, name: &str, machine: &str) {
         hardware: "cpu".into(),
         base: None,
         temporary: false,
+        gpu: None,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await.unwrap();

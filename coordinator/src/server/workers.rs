@@ -4,6 +4,7 @@ use super::results::Results;
 use super::status;
 use crate::leader::{self, WorkReply, WorkerFacts, WorkerId};
 use crate::peer::Peer;
+use imgcalc_planning::placement::SharedGpu;
 use imgcalc_proto::v1::workers_server::Workers;
 use imgcalc_proto::v1::*;
 use imgcalc_proto::{BadField, PROTOCOL, from_wire, required, task_id_from_wire, to_wire};
@@ -60,6 +61,7 @@ impl Workers for Service {
             process,
             temporary,
             versions,
+            gpu,
         } = request.into_inner();
         if protocol != PROTOCOL {
             let message = format!(
@@ -72,7 +74,10 @@ impl Workers for Service {
                 "base must be at most {BASE_BYTES_MAX} bytes long"
             )));
         }
-        for (field, text) in [("name", &name), ("machine", &machine), ("hardware", &hardware)] {
+        let of_gpu = gpu
+            .iter()
+            .flat_map(|gpu| [("gpu.group", &gpu.group), ("gpu.name", &gpu.name)]);
+        for (field, text) in of_gpu.chain([("name", &name), ("machine", &machine), ("hardware", &hardware)]) {
             if text.is_empty() || text.len() > TEXT_BYTES_MAX {
                 return Err(Status::invalid_argument(format!(
                     "{field} must be 1 to {TEXT_BYTES_MAX} bytes long"
@@ -92,6 +97,10 @@ impl Workers for Service {
             hardware: hardware.into(),
             base: base.map(Into::into),
             temporary,
+            gpu: gpu.map(|gpu| SharedGpu {
+                group: gpu.group.into(),
+                name: gpu.name.into(),
+            }),
             versions: if versions.is_empty() {
                 Versions::unstated()
             } else {
@@ -121,6 +130,10 @@ impl Workers for Service {
         );
         let reply = match self.peer.lease(worker, wait, sequence).await.map_err(status)? {
             WorkReply::Nothing => LeaseReply::default(),
+            WorkReply::Lending => LeaseReply {
+                is_lending: true,
+                ..LeaseReply::default()
+            },
             WorkReply::UnknownWorker => LeaseReply {
                 unknown_worker: true,
                 ..LeaseReply::default()
@@ -137,6 +150,7 @@ impl Workers for Service {
                     build: lease.build.0,
                     task: lease.id.to_string(),
                     weights_json: lease.weights.as_ref().map(to_wire),
+                    lent_gpus: lease.lent_gpus,
                 };
                 LeaseReply {
                     assignment: Some(assignment),

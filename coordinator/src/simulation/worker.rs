@@ -247,6 +247,7 @@ impl World {
                 hardware: "cpu".into(),
                 base: None,
                 temporary: false,
+                gpu: None,
                 versions,
             }),
             Phase::Idle if worker.drained => {
@@ -365,7 +366,7 @@ impl World {
             }
             Answer::WorkReply(WorkReply::UnknownWorker) => worker.registered = false,
             Answer::WorkReply(WorkReply::Drain) => worker.drained = true,
-            Answer::WorkReply(WorkReply::Nothing) => {}
+            Answer::WorkReply(WorkReply::Nothing | WorkReply::Lending) => {}
             Answer::Directive(directive) => {
                 worker.drained |= directive.drain;
                 worker.registered &= !directive.unknown_worker;

@@ -2,6 +2,7 @@
 
 use super::{Package, Precision};
 use crate::dataset::{ObjectRef, Subset};
+use crate::serving::Serving;
 use crate::task::{Answers, Files, Storage};
 use crate::training::{Net, Representation};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,8 @@ pub struct Order {
     pub reference: Files,
     /// The spec's net and the form of its input, if a search has replaced it.
     pub replaced_net: Option<(Net, Representation)>,
+    /// How the packages should be timed.
+    pub serving: Serving,
 }
 
 /// A trained net.
@@ -52,6 +55,8 @@ pub struct Delivery {
     pub replaced_net: Option<Cost>,
     /// What the package that was asked for costs in its last precision, if it gets the reference's files instead of its own input.
     pub unconverted: Option<Cost>,
+    /// How the packages were timed. It differs from the order if this machine lacks the GPU or the cores.
+    pub serving: Serving,
 }
 
 /// A package in a temporary file.

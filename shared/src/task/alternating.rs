@@ -5,6 +5,7 @@ use super::{Guess, Outcome, Storage};
 use crate::digest::Digest;
 use crate::format::Size;
 use crate::profile::InferenceTime;
+use crate::serving::Serving;
 use crate::training::{Net, Representation};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,12 @@ pub struct AlternatingTask {
     /// Whether the packages for the first two storages are also timed on the JPEG files of the source, which they shrink themselves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_source: bool,
+    /// How the packages run. Without it, they get one core of a CPU, and a worker with a GPU times the nets in libtorch instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serving: Option<Serving>,
+    /// Whether only the nets are timed, on blank pictures. All storages are then formats, and no image is read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_net_only: bool,
 }
 
 /// The times of a reference and its finalists.
@@ -52,7 +59,7 @@ pub struct FinalistTimes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NetRuntime {
-    /// As a package in the predictor, on one thread.
+    /// As a package in the predictor.
     OnnxRuntime,
     /// In the engine, on the worker's device.
     Libtorch,
@@ -119,7 +126,10 @@ impl Kind for AlternatingTask {
 
 impl std::fmt::Display for AlternatingTask {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("time the finalists in alternation")
+        match self.storages[..] {
+            [storage] if self.is_net_only => write!(f, "time {} on {storage}", self.net.title()),
+            _ => f.write_str("time the finalists in alternation"),
+        }
     }
 }
 

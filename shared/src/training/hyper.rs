@@ -89,7 +89,7 @@ pub enum Precision {
     /// 32-bit floats.
     #[default]
     F32,
-    /// bfloat16 wherever PyTorch's autocast uses it.
+    /// bfloat16 wherever PyTorch's autocast uses it. A GPU without bfloat16 uses float16, and scales the loss.
     Bf16,
 }
 
@@ -127,6 +127,20 @@ impl Hyper {
     pub const BATCH_MAX: u32 = 65_536;
     /// Exclusive upper bound on the learning rate.
     pub const RATE_BELOW: f64 = 100.0;
+
+    /// The fewest images of a batch that each GPU of a training gets. Batch normalisation sees only those, and loses accuracy with
+    /// fewer (Wu and He, "Group Normalization", table 2).
+    pub const GPU_IMAGES_MIN: u32 = 16;
+
+    /// The same training in batches of half the size. One that is counted in steps takes twice as many, at a lower rate.
+    pub fn halve_batch(&mut self) {
+        self.batch_size /= 2;
+        if let Some(Tuning::Steps(piece)) = &mut self.tuning {
+            piece.steps = piece.steps.saturating_mul(2);
+            piece.warmup_steps = piece.warmup_steps.saturating_mul(2);
+            self.learning_rate /= std::f64::consts::SQRT_2;
+        }
+    }
 
     /// `None` unless the training is counted in steps.
     pub fn tuning_steps(&self) -> Option<TuningSteps> {

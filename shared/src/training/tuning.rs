@@ -31,6 +31,13 @@ pub struct TuningSteps {
     pub keeps_statistics: bool,
     /// The number of validation images that it trains on too. If there are any, its validation accuracy is too high.
     pub validation_images: u32,
+    /// The most GPUs that idle workers of the same node lend to it.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub borrowed_gpus: u16,
+}
+
+fn is_zero(count: &u16) -> bool {
+    *count == 0
 }
 
 impl Tuning {
@@ -66,6 +73,7 @@ mod tests {
             frozen: 0.0,
             keeps_statistics: false,
             validation_images: 0,
+            borrowed_gpus: 0,
         };
         let shares = [0, 1, 4, 8].map(|step| piece.rate_share(step));
         assert_eq!(shares, [0.5, 0.9375, 0.75, 0.5]);

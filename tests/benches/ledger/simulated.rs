@@ -76,6 +76,7 @@ impl Simulated {
             base: None,
             process: 1,
             temporary: false,
+            gpu: None,
             versions: Default::default(),
         };
         let reply = self.client.call(WorkersClient::register, register).await?;

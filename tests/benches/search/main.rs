@@ -4,7 +4,6 @@
 //!   It runs on Fashion-MNIST, and on `PHOTOS=folder` at 96 pixels.
 //! - `bytes`: rules that answer a budget of bytes without labels, on the same images at 32 pixels.
 //! - `workers`: what more workers gain, with `PHOTOS` and their classifiers `MODEL='folder …'`; see [`workers`].
-//! - `gpus`: large builds on one simulated GPU and on 64.
 //! - `estimates`: estimated and real worker time of finished builds; see [`estimates`].
 //! - `hyper`: hyper-parameter searches, compared with Optuna's; see [`hyper`].
 //!
@@ -24,11 +23,10 @@ use imgcalc_bench::{Bench, Section};
 use imgcalc_tests::builds::Builds;
 use std::path::PathBuf;
 
-const SECTIONS: [Section<()>; 6] = [
+const SECTIONS: [Section<()>; 5] = [
     ("formats", |bench, ()| formats::run(bench)),
     ("bytes", |bench, ()| formats::run_bytes(bench)),
     ("workers", |bench, ()| workers::run(bench)),
-    ("gpus", |bench, ()| workers::run_gpus(bench)),
     ("estimates", |bench, ()| estimates::run(bench)),
     ("hyper", |bench, ()| hyper::run(bench)),
 ];

@@ -3,7 +3,6 @@
 //! - A small chain really runs on one worker and on two, and is then simulated with its own tasks.
 //! - `find --faster` really runs twice for each model, on two workers: planned for one, and planned for the whole pool.
 //! - A chain of the paper's size cannot run here. Its trainings take what steps of a ResNet-50 take at their size.
-//! - [`run_gpus`] trains nothing. It scales the step times of this machine to a GPU.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,13 +10,12 @@ use std::time::Instant;
 
 use anyhow::Context;
 use imgcalc_bench::{Bench, Table, fresh, root, setting, short};
-use imgcalc_client::dry_run::imagined;
 use imgcalc_client::spec_file;
 use imgcalc_client::target::Target;
-use imgcalc_planning::plan::{Prices, SimulatedPool, Timeline, testing};
+use imgcalc_planning::plan::{Timeline, testing};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Task;
-use imgcalc_shared::training::{InputShape, Net};
+use imgcalc_shared::training::Net;
 use imgcalc_tests::builds::Builds;
 use imgcalc_tests::programs;
 
@@ -27,16 +25,6 @@ const HEAD: &str = "name = 'chain'\nbase = 'base'\ndataset = 'fashion-mnist-32'\
 const PAPER: &str = "net.name = 'resnet50'\ntraining.train_images = 5000\nbuckets = { sampled = 6, formats_per_bucket = 1000 }";
 /// The sides at which its steps are timed. The last is that of the images.
 const SIDES: [u32; 4] = [8, 64, 128, 256];
-
-/// The large builds of [`run_gpus`].
-const LARGE: &str = "net.name = 'resnet50'\ntraining.train_images = 100000\nworkers.threads = 8\n";
-const JOINT: &str = "preset = 'find'\nbudget = '400h'\nsearch.joint.time = '0.25x jpeg'";
-const LARGE_SIDE: u32 = 224;
-/// The sides at which their nets are timed. Above the last, time grows with the area.
-const TIMED_SIDES: [u16; 2] = [32, 112];
-/// The images that a GPU is assumed to train on in a second: with ResNet-50 at full size, and at most with any net.
-const GPU_RATE: f64 = 1_000.0;
-const GPU_RATE_MAX: f64 = 20_000.0;
 
 pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     let mut times = Table::new(
@@ -176,79 +164,4 @@ fn pace(net: &Net, side: u32) -> f64 {
         .json()
         .as_f64()
         .expect("it prints seconds for an image")
-}
-
-/// One simulated GPU against 64, for a joint search and for the default chain.
-pub fn run_gpus(bench: &Bench) -> anyhow::Result<Vec<Table>> {
-    let small = Net::SmallResnet {
-        width: 8,
-        blocks: vec![1, 1, 1],
-    };
-    let recorded =
-        [Net::Resnet50 {}, small].map(|net| (TIMED_SIDES.map(|side| pace(&net, side.into())), net));
-    let mut steps = Table::new(
-        "Recorded training steps on one thread, ms for an image",
-        ["32 pixels", "112 pixels"],
-    );
-    for (seconds, net) in &recorded {
-        steps.row(net.name(), seconds.map(|seconds| short(1e3 * seconds)));
-    }
-    let at_full_size = recorded[0].0[1] * (f64::from(LARGE_SIDE) / f64::from(TIMED_SIDES[1])).powi(2);
-    let mut hours = Table::new(
-        "Simulated builds",
-        [
-            "workers",
-            "GPUs of each",
-            "worker hours",
-            "hours until the answer",
-            "× as fast",
-        ],
-    );
-    for (name, fields) in [("joint search", JOINT), ("default chain", "")] {
-        let file = spec_file::parse([HEAD, LARGE, fields].concat().as_bytes(), &bench.folder)?;
-        let dataset = imagined(Size::square(LARGE_SIDE), &file.spec);
-        let mut build =
-            file.spec
-                .resolve(&spec_file::surroundings(&file, dataset, "gpu-simulated".into())?)?;
-        // The joint search then runs its searches in sequence.
-        build.tournament = None;
-        let mut prices = Prices::default();
-        for (seconds, net) in &recorded {
-            for (side, seconds) in TIMED_SIDES.into_iter().zip(seconds) {
-                let shape = InputShape {
-                    channels: 3,
-                    height: side,
-                    width: side,
-                };
-                prices.note_step(
-                    &build,
-                    net,
-                    shape,
-                    (seconds / at_full_size / GPU_RATE).max(1.0 / GPU_RATE_MAX),
-                );
-            }
-        }
-        let mut alone = None;
-        for (workers, gpus) in [(1, 1), (POOL, 1), (8, 8)] {
-            let build = build.clone().on_workers(workers);
-            let run = Timeline::on(
-                &build,
-                SimulatedPool { workers, gpus },
-                &|task| prices.run(&build, task),
-                &|| false,
-            )?;
-            let speedup = *alone.get_or_insert(run.length()) / run.length();
-            hours.row(
-                name,
-                [
-                    workers.to_string(),
-                    gpus.to_string(),
-                    short(run.work() / 3600.0),
-                    short(run.length() / 3600.0),
-                    short(speedup),
-                ],
-            );
-        }
-    }
-    Ok(vec![hours, steps])
 }

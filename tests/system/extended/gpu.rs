@@ -128,6 +128,8 @@ fn the_doctor_compares_every_gpu_with_the_cpu_and_names_the_broken_one() {
         "host on cpu",
         "predict on cpu",
         "cascade on cpu",
+        "search on cpu",
+        "search on cuda",
     ] {
         has(&printed, "ok", name);
     }
@@ -143,6 +145,7 @@ fn the_doctor_compares_every_gpu_with_the_cpu_and_names_the_broken_one() {
     let failed = Machine::new(&sandbox, "data", &settings).imgcalc(&["doctor", "--base=never-shown"]);
     assert_eq!(failed.code, Some(1));
     has(&failed.stdout, "ok", "training on GPU 0");
+    has(&failed.stdout, "skipped", "search");
     for name in ["training on GPU 1", "2 GPUs together", "base"] {
         has(&failed.stdout, "FAILED", name);
     }
@@ -203,6 +206,28 @@ fn local_workers_have_their_own_gpus_and_never_wait_in_a_plain_step() {
 }
 
 #[test]
+fn a_gpu_without_bfloat16_trains_as_well_in_float16() {
+    let sandbox = Sandbox::new();
+    images::class_folders(&sandbox.path("photos"), 400, ImageFormat::Png);
+    import(&sandbox, "photos", "16");
+    let spec = Spec::smallest()
+        .keeping(&[8])
+        .with("dataset", "photos")
+        .with("training.train_images", 256)
+        .with("training.batch_size", 2)
+        .with("training.precision", "bf16");
+    for (name, capability, used, unused) in
+        [("old", "7", "Half", "BFloat16"), ("new", "8", "BFloat16", "Half")]
+    {
+        let machine = Machine::new(&sandbox, name, &[("STANDIN_CAPABILITY", capability)]);
+        machine.build(&spec);
+        machine.assert_plain_steps_do_not_wait();
+        let types = machine.lines("cudnn").concat();
+        assert!(types.contains(used) && !types.contains(unused), "{types}");
+    }
+}
+
+#[test]
 fn large_images_stay_on_a_gpu_that_has_room_and_a_small_gpu_gives_the_same_weights() {
     let sandbox = Sandbox::new();
     // The pixels take 6 MiB, in windows of one row group.
@@ -253,6 +278,8 @@ fn the_batch_is_halved_if_only_the_second_gpu_runs_out_of_memory() {
     group.wait_for_worker("w");
     let spec = one_format()
         .with("net.width", 16)
+        // Each GPU needs 16 images.
+        .with("training.train_images", 32)
         .with("training.batch_size", "auto");
     group
         .ask(&["submit", &sandbox.spec("spec.toml", &spec), "--wait"])

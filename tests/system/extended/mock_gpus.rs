@@ -54,3 +54,8 @@ fn the_predictor_and_the_host_keep_one_session_for_each_net() {
 fn find_and_the_doctor_use_every_gpu_and_name_a_bad_one() {
     pytest("test_machine.py");
 }
+
+#[test]
+fn a_joint_search_uses_every_gpu_and_is_timed_where_it_will_be_served() {
+    pytest("test_search.py");
+}

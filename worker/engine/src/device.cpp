@@ -58,12 +58,20 @@ extern "C" const char *imgcalc_queue_copy(const at::Tensor *to, const at::Tensor
     return guarded([&] { to->copy_(*from, /*non_blocking=*/true); });
 }
 
-// Convolutions and linear layers compute in bfloat16 until there have been as many calls to `leave` as to
-// `enter`.
-extern "C" void imgcalc_autocast_enter(int cuda) {
+// Below compute capability 8, libtorch would compute convolutions in bfloat16 without cuDNN.
+extern "C" int imgcalc_gpu_has_bfloat16() {
+    try {
+        return at::detail::getCUDAHooks().supportsBFloat16ConvolutionWithCuDNNv8();
+    } catch (...) {
+        return 0;
+    }
+}
+
+// Convolutions and linear layers compute in 16 bits until there have been as many calls to `leave` as to `enter`.
+extern "C" void imgcalc_autocast_enter(int cuda, int float16) {
     const auto device = cuda ? at::kCUDA : at::kCPU;
     at::autocast::increment_nesting();
-    at::autocast::set_autocast_dtype(device, at::kBFloat16);
+    at::autocast::set_autocast_dtype(device, float16 ? at::kHalf : at::kBFloat16);
     at::autocast::set_autocast_enabled(device, true);
 }
 

@@ -15,7 +15,8 @@ mod native {
         fn imgcalc_load_cuda(version: *mut c_long) -> *const c_char;
         fn imgcalc_allow_tf32(on: c_int);
         fn imgcalc_synchronize() -> *const c_char;
-        fn imgcalc_autocast_enter(cuda: c_int);
+        fn imgcalc_gpu_has_bfloat16() -> c_int;
+        fn imgcalc_autocast_enter(cuda: c_int, float16: c_int);
         fn imgcalc_autocast_leave(cuda: c_int);
         fn imgcalc_set_deterministic(on: c_int);
         fn imgcalc_device_memory(free_bytes: *mut usize, all_bytes: *mut usize) -> c_int;
@@ -23,9 +24,14 @@ mod native {
         fn imgcalc_free_unused() -> c_int;
     }
 
-    pub(super) fn autocast_enter(cuda: bool) {
+    pub(super) fn gpu_has_bfloat16() -> bool {
+        // SAFETY: only reads the properties of the device.
+        unsafe { imgcalc_gpu_has_bfloat16() != 0 }
+    }
+
+    pub(super) fn autocast_enter(cuda: bool, float16: bool) {
         // SAFETY: sets only thread-local variables.
-        unsafe { imgcalc_autocast_enter(cuda.into()) }
+        unsafe { imgcalc_autocast_enter(cuda.into(), float16.into()) }
     }
 
     pub(super) fn autocast_leave(cuda: bool) {
@@ -176,21 +182,26 @@ pub fn free_unused_memory() {
     }
 }
 
-/// While this exists, the thread's convolutions and linear layers compute in bfloat16, as with PyTorch's
-/// autocast.
-pub(crate) struct Bfloat16 {
+/// Whether the device computes in bfloat16 at full speed. A T4 or a V100 has only float16.
+pub(crate) fn has_bfloat16() -> bool {
+    !device().is_cuda() || native::gpu_has_bfloat16()
+}
+
+/// While this exists, the thread's convolutions and linear layers compute in 16 bits, as with PyTorch's autocast.
+pub(crate) struct Autocast {
     cuda: bool,
 }
 
-impl Bfloat16 {
-    pub(crate) fn enter() -> Self {
+impl Autocast {
+    /// In float16, or else in bfloat16.
+    pub(crate) fn enter(is_float16: bool) -> Self {
         let cuda = device().is_cuda();
-        native::autocast_enter(cuda);
-        Bfloat16 { cuda }
+        native::autocast_enter(cuda, is_float16);
+        Autocast { cuda }
     }
 }
 
-impl Drop for Bfloat16 {
+impl Drop for Autocast {
     fn drop(&mut self) {
         native::autocast_leave(self.cuda);
     }

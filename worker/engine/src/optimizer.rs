@@ -2,6 +2,7 @@
 //! one of libtorch's fused operations, which make a single pass over all weights.
 
 mod fused;
+mod loss_scale;
 #[cfg(test)]
 mod tests;
 
@@ -10,6 +11,7 @@ use crate::{EngineError, container};
 use fused::Factors;
 pub(crate) use fused::copy_each;
 use imgcalc_shared::training::{self, Hyper};
+use loss_scale::LossScale;
 use tch::{Kind, Tensor};
 
 /// AdamW's decay rate for the second moment, β₂.
@@ -24,6 +26,8 @@ pub(crate) struct Optimizer {
     rule: training::Optimizer,
     factors: Factors,
     clips: bool,
+    /// `None` unless the gradients are computed in float16.
+    scale: Option<LossScale>,
     leaves: Vec<Tensor>,
     states: Vec<State>,
 }
@@ -56,6 +60,7 @@ impl Optimizer {
         };
         Ok(Optimizer {
             rule: hyper.optimizer,
+            scale: None,
             clips: hyper.tuning.is_some() && hyper.optimizer == training::Optimizer::AdamW,
             factors: Factors {
                 learning_rate: hyper.learning_rate,
@@ -75,21 +80,52 @@ impl Optimizer {
         fused::forget_gradients(&self.leaves)
     }
 
+    /// Scales the loss from now on.
+    pub(crate) fn scale_loss(&mut self) -> Result<(), EngineError> {
+        self.scale = Some(LossScale::new(self.states[0].flat.device())?);
+        Ok(())
+    }
+
+    pub(crate) fn scales_loss(&self) -> bool {
+        self.scale.is_some()
+    }
+
+    /// Computes the gradients of a loss for the next step.
+    pub(crate) fn backward(&mut self, loss: &Tensor) -> Result<(), EngineError> {
+        self.clear()?;
+        match &self.scale {
+            Some(scale) => loss.f_mul(&scale.factor)?.f_backward()?,
+            None => loss.f_backward()?,
+        }
+        Ok(())
+    }
+
     /// Takes one step. `number` counts the steps since the state was initialised, starting at 1.
     pub(crate) fn step(&mut self, learning_rate: f64, number: u64) -> Result<(), EngineError> {
         let factors = Factors {
             learning_rate,
             ..self.factors
         };
+        if let Some(scale) = &mut self.scale {
+            tch::no_grad(|| fused::unscale_gradients(&self.leaves, scale))?;
+        }
+        let overflow = self.scale.as_ref().map(|scale| &scale.overflow);
         if self.clips {
             tch::no_grad(|| fused::clip_gradients(&self.leaves, TUNING_NORM_MAX))?;
         }
         tch::no_grad(|| match (self.rule, self.states.as_slice()) {
             (training::Optimizer::AdamW, [first, second]) => {
                 let moments = [first.views.as_slice(), second.views.as_slice()];
-                fused::adamw(&self.leaves, moments, factors, (SECOND_DECAY, EPSILON), number)
+                fused::adamw(
+                    &self.leaves,
+                    moments,
+                    factors,
+                    (SECOND_DECAY, EPSILON),
+                    number,
+                    overflow,
+                )
             }
-            (_, [momentum, ..]) => fused::sgd(&self.leaves, &momentum.views, factors),
+            (_, [momentum, ..]) => fused::sgd(&self.leaves, &momentum.views, factors, overflow),
             (_, []) => Err(EngineError::Torch("the optimiser has no state".into())),
         })
     }

@@ -213,6 +213,7 @@ fn run_agent(args: AgentArgs, device: Device) -> anyhow::Result<()> {
     let options = agent::Options {
         device,
         gpus: if divides { division.visible()? } else { Vec::new() },
+        gpu_group: gpus::group(args.gpu_turn.is_some()),
         coordinators: args.coordinators,
         credentials: args.credentials,
         name: args.name,

@@ -43,6 +43,22 @@ pub(super) struct Recipe {
     pub(super) measure_limit: Duration,
 }
 
+impl Recipe {
+    /// For a runner that also uses these GPUs of other workers.
+    pub(super) fn with_lent(&self, lent_gpus: &[String]) -> Recipe {
+        let Some(own) = self.gpus.as_ref().filter(|_| !lent_gpus.is_empty()) else {
+            return self.clone();
+        };
+        let devices = 1 + lent_gpus.len() as u16;
+        Recipe {
+            devices,
+            gpus: Some(format!("{own},{}", lent_gpus.join(","))),
+            hardware: imgcalc_shared::profile::hardware_class_devices(self.hardware.clone(), devices),
+            ..self.clone()
+        }
+    }
+}
+
 /// A runner, alive or dead. Dropping it kills the process.
 #[derive(Debug)]
 pub(super) struct Runner {

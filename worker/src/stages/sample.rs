@@ -11,6 +11,8 @@ use std::ops::Range;
 
 /// Number of images that are measured one at a time.
 pub const SINGLES: usize = 8;
+/// A batch of the source's files is cut to this many bytes where it is stored and read, such as four of ten megapixels.
+const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// Exactly `batch` images: a sample of the validation split, or of the training split if the former is too
 /// small. If both are too small, the images of the larger one are repeated.
@@ -98,6 +100,20 @@ pub fn as_files(
     let singly = singly.map(|picture| baseline::encode(picture, encoding).map(|files| files.concat()));
     let singly = singly.collect::<Result<_, Failure>>()?;
     Ok((baseline::encode(&pictures, encoding)?, singly))
+}
+
+/// The first of the files for a batch, with the number of their images. More of the source's would take long, and show nothing new.
+pub fn few_of(contents: &[Vec<u8>], files: Files, batch: u32) -> (&[Vec<u8>], u32) {
+    if matches!(files, Files::Encoded(_)) {
+        return (contents, batch);
+    }
+    let mut bytes = 0;
+    let fitting = contents.iter().take_while(|file| {
+        bytes += file.len();
+        bytes <= BATCH_BYTES_MAX
+    });
+    let count = fitting.count().max(2).min(contents.len());
+    (&contents[..count], count as u32)
 }
 
 fn source(base: &Base, manifest: &Manifest, batch: u32) -> Result<Vec<Vec<u8>>, Failure> {

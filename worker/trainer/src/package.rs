@@ -13,6 +13,7 @@ use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::model::Source;
 use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order, OrderedNet};
 use imgcalc_shared::package::{Hex, Package, Precision};
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Files, Input, Storage};
 use imgcalc_worker::onnx_runtime;
 use imgcalc_worker::stages::sample::as_files;
@@ -146,7 +147,8 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
     let mut reference: Vec<Cost> = Vec::new();
     let mut unconverted = None;
     let mut replaced_net = None;
-    if let Some(runtime) = runtime {
+    let mut serving = order.serving;
+    if runtime.is_some() {
         match on_reference(&order, &images) {
             Ok((files, sent)) => {
                 reference = vec![sent.cost()?; files.len()];
@@ -175,10 +177,14 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
                 Err(why) => note!("the spec's net cannot be timed on {}: {why:#}", last.storage),
             }
         }
-        let runtime = runtime.with_threads(1);
+        let runtime = timing::runtime_for(serving).or_else(|why| {
+            note!("warning: the package cannot be timed on {serving}, for which it was chosen: {why:#}");
+            serving = Serving::one_core(serving.batch);
+            timing::runtime_for(serving)
+        })?;
         let timed = timed
             .into_iter()
-            .map(|(bytes, sent)| Timed::new(&runtime, &bytes, sent));
+            .map(|(bytes, sent)| Timed::new(&runtime, serving, &bytes, sent));
         let costs = packages
             .iter_mut()
             .flatten()
@@ -193,6 +199,7 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
         reference,
         replaced_net,
         unconverted,
+        serving,
     })
 }
 

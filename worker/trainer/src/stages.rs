@@ -43,7 +43,7 @@ pub struct Context {
     /// More than 1 only in a runner, because each additional device gets a process with the same arguments.
     devices: u16,
     cadence: Cadence,
-    /// The dataset of the most recent training, with its labels. The next one usually needs them too.
+    /// The dataset of the most recent training or timing, with its labels. The next one usually needs them too.
     dataset: Option<(Manifest, Vec<u16>)>,
     images: train::ImageCache,
     steady: Steady,
@@ -131,16 +131,7 @@ impl Context {
         input: Input,
         window_mib: Option<u32>,
     ) -> Result<(Feeds, Arc<train::Shared>), Failure> {
-        let known = self.dataset.take();
-        let known = match known.filter(|(manifest, _)| manifest.digest == *dataset) {
-            Some(known) => known,
-            None => {
-                let manifest = dataset::load_manifest(&self.base, dataset)?;
-                let labels = dataset::load_labels(&self.base, &manifest)?;
-                (manifest, labels)
-            }
-        };
-        let known = &*self.dataset.insert(known);
+        let known = known_dataset(&mut self.dataset, &self.base, dataset)?;
         let window_bytes = window_mib.map_or(self.window_bytes, |mib| u64::from(mib) << 20);
         let (mut feeds, shared) =
             self.images
@@ -155,6 +146,23 @@ impl Context {
         }
         Ok((feeds, shared))
     }
+}
+
+/// A dataset's manifest and labels, which are read only if another one is `kept`.
+fn known_dataset<'a>(
+    kept: &'a mut Option<(Manifest, Vec<u16>)>,
+    base: &Base,
+    dataset: &Digest,
+) -> Result<&'a (Manifest, Vec<u16>), Failure> {
+    let known = match kept.take().filter(|(manifest, _)| manifest.digest == *dataset) {
+        Some(known) => known,
+        None => {
+            let manifest = dataset::load_manifest(base, dataset)?;
+            let labels = dataset::load_labels(base, &manifest)?;
+            (manifest, labels)
+        }
+    };
+    Ok(kept.insert(known))
 }
 
 impl Stages for Context {
@@ -274,6 +282,7 @@ fn run_once(
         }
         Task::ProfileAlternating(task) => alternating::run(
             &context.base,
+            &known_dataset(&mut context.dataset, &context.base, &task.dataset)?.0,
             task,
             context.threads,
             &mut context.steady,

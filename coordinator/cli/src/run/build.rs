@@ -18,11 +18,12 @@ use imgcalc_data::Base;
 use imgcalc_planning::budget::Limit;
 use imgcalc_planning::build::{Amendment, Build, TimedOn, is_served, plain_class};
 use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::methods::tournament::settings::Node;
 use imgcalc_planning::plan::{Ended, Stage, plan};
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::profile::class_serves;
+use imgcalc_shared::profile::{class_has_gpu, class_serves};
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -84,6 +85,13 @@ pub(crate) async fn to_end(
         .spec
         .resolve(&surroundings)?
         .on_workers(workers.max(file.spec.workers.count).into());
+    if build.tournament.is_some() && class_has_gpu(&own) {
+        build = build.on_nodes(Node {
+            gpus: workers.min(block_in_place(super::gpus::count)),
+            billed_workers: 1,
+        });
+    }
+    check_cores(&build)?;
     if let Some(confirm) = &mut build.confirm {
         confirm.hardware.clone_from(&hardware);
     }
@@ -193,8 +201,12 @@ pub(crate) async fn on_group(
     let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
     if let Some(pools) = pools {
         // A mistake in the spec must not wait for a place in the queue.
-        file.spec
+        let build = file
+            .spec
             .resolve(&spec_file::surroundings(file, dataset.clone(), "any".into())?)?;
+        if pools.pool.iter().all(|pool| pool.is_local()) {
+            check_cores(&build)?;
+        }
         let named = hardware.clone().or(file.spec.profile.hardware.clone());
         preferred = Some(pools::class(pools, named, target).await?);
     }
@@ -223,6 +235,20 @@ pub(crate) async fn on_group(
     warn_of_missing(&view);
     warn_of_flat_times(&view);
     Ok(Box::new(view))
+}
+
+/// Refuses a build that this machine's workers could not time.
+fn check_cores(build: &Build) -> anyhow::Result<()> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    if let Some(serving) = build
+        .serving()
+        .filter(|serving| usize::from(serving.cores) > cores)
+    {
+        bail!(
+            "no package can be timed on {serving}: this machine offers {cores}; lower --serve-cores, or search on a larger machine"
+        );
+    }
+    Ok(())
 }
 
 fn advise(build: &Build, dataset: &DatasetFacts) {
@@ -255,7 +281,8 @@ fn note_named_formats(view: &BuildView) {
 }
 
 fn warn_of_flat_times(view: &BuildView) {
-    if view.build.hardware.starts_with("gpu-") {
+    // A tournament times the batch that will be served.
+    if class_has_gpu(&view.build.hardware) && view.build.tournament.is_none() {
         let execute = view.plan().findings.execute;
         let times = execute
             .values()

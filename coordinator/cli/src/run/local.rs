@@ -14,6 +14,7 @@ use imgcalc_coordinator::view::{BuildView, Scope, TaskStatus, WorkerView};
 use imgcalc_planning::build::BuildId;
 use imgcalc_program::note;
 use imgcalc_shared::envelope;
+use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{Failure, FailureClass, Versions};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -59,8 +60,10 @@ impl LocalCoordinator {
     ) -> anyhow::Result<Box<BuildView>> {
         let view = self.peer.view(id.clone()).await?;
         refuse_newer_tasks(&view)?;
-        // On such a GPU, a worker would run and time the model on the CPU.
-        let env = view.build.model.as_ref().and_then(|_| gpus::leave_out_bad());
+        // On such a GPU, a worker would run and time a model on the CPU, and a package in libtorch.
+        let uses_runtime = view.build.model.is_some()
+            || view.build.tournament.is_some() && class_has_gpu(view.build.class());
+        let env = uses_runtime.then(gpus::leave_out_bad).flatten();
         self.peer.set_builds_aside(Some(id.clone())).await?;
         let mut pool = self.pool(workers, threads, env.into_iter().collect())?;
         let end = watch(&self.peer, id, &mut pool).await;

@@ -231,6 +231,9 @@ fn notes(found: &Confirmation) -> Vec<String> {
     };
     let runtime = found.runtime.map(|runtime| {
         let how = match runtime {
+            NetRuntime::OnnxRuntime if let Some(serving) = found.serving => {
+                &format!("as packages in ONNX Runtime, on {serving}")
+            }
             NetRuntime::OnnxRuntime => "as packages in ONNX Runtime, with one thread as the device",
             NetRuntime::Libtorch => {
                 "in libtorch, so a package may gain more or less; `imgcalc deploy` times that"
@@ -243,7 +246,7 @@ fn notes(found: &Confirmation) -> Vec<String> {
          a link of {} Gbit/s; the limit is {}.",
         found.batch,
         printable(&found.hardware),
-        found.cores,
+        found.serving.map_or(1, |serving| serving.cores) * found.cores,
         found.link_gbit,
         limits
     );

@@ -98,8 +98,11 @@ fn within_time(found: &Confirmation, joint: &JointFindings, net: &str, limit_us:
     } else {
         ""
     };
+    let timed_on = found
+        .serving
+        .map_or(String::new(), |serving| format!(" on {serving}"));
     format!(
-        "{advice}. That takes {} an image, where {limit} is allowed.{} Its {} is {}{difference}.{choice}",
+        "{advice}. That takes {} an image{timed_on}, where {limit} is allowed.{} Its {} is {}{difference}.{choice}",
         units::time(used.speed.time_us),
         on_source(found, limit_us),
         found.measure,

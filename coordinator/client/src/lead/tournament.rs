@@ -30,13 +30,14 @@ pub(super) fn best_so_far(best: &BestSoFar) -> Summary {
         ""
     };
     let headline = format!(
-        "The best net so far is {}, on {} at {}×{} pixels. On images in that format, it takes about {} each, where {} is allowed. Its \
+        "The best net so far is {}, on {} at {}×{} pixels. On images in that format, it takes about {} each on {}, where {} is allowed. Its \
          {} was {} on {} validation images{since}.",
         best.net.title(),
         best.name,
         best.size.height,
         best.size.width,
         units::time(best.time_us),
+        best.serving,
         units::budget(best.time_us_max, best.time),
         best.measure,
         percent(Some(best.accuracy)),
@@ -152,6 +153,7 @@ mod tests {
             task: TaskId(Digest::of(b"training")),
             accuracy: 0.9,
             was_trained_further: false,
+            serving: imgcalc_shared::serving::Serving::one_core(16),
             measure: "accuracy".into(),
             images: 200,
             guessing: 0.1,

@@ -14,6 +14,7 @@ use crate::performance::measured;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::release::Release;
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Answers, ImageBytes, NetRuntime, Storage, TaskId};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
@@ -118,6 +119,9 @@ pub struct Confirmation {
     pub recipes: Option<Recipes>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joint: Option<JointFindings>,
+    /// How the packages of a tournament were timed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serving: Option<Serving>,
     /// What ran the nets while they were timed. `None` for a model, and before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime: Option<NetRuntime>,

@@ -14,6 +14,7 @@ use crate::plan::Results;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::package::Precision;
 use imgcalc_shared::package::order::{Cost, Delivery, Order};
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Answers, Storage};
 use imgcalc_shared::training::Measure;
 use serde::Serialize;
@@ -51,6 +52,8 @@ pub struct Levers {
     pub lose_covers_reference: bool,
     /// What the last step reads, and its place in the order.
     pub input: Storage,
+    /// How the rows were timed.
+    pub serving: Serving,
     #[serde(skip)]
     pub last: usize,
     #[serde(skip)]
@@ -250,6 +253,7 @@ impl Levers {
             lose: limit.lose,
             lose_covers_reference: limit.covers_reference && limit.jpeg.is_some(),
             input,
+            serving: delivery.serving,
             last,
             cascade: None,
             verdict: Verdict::Holds,

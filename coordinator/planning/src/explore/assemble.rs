@@ -129,7 +129,7 @@ impl Findings {
             build: build.id(),
             dataset: build.dataset_name.clone(),
             hardware: crate::build::plain_class(self.hardware.as_deref().unwrap_or(build.class())).into(),
-            batch: build.batch,
+            batch: build.profiled_batch(),
             validation_images: build.images.validation,
             measure: build.scratch.measure,
             guessing,

@@ -1,6 +1,6 @@
 //! The state of one placement: machines, shares and claims, updated with every assignment.
 
-use super::{Busy, GpuDemand, Last, Problem, Ready, Share, Worker};
+use super::{Busy, GpuDemand, Last, Placed, Problem, Ready, Share, Worker};
 use imgcalc_shared::format::Family;
 use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::TaskId;
@@ -17,10 +17,12 @@ pub(super) struct Board<'a> {
     devices: Vec<(bool, u16)>,
     /// Workers that can still get a task.
     free: Vec<usize>,
+    /// Whether each worker has a task, or has lent its GPU.
+    is_taken: Vec<bool>,
     claims: Claims,
     /// Workers that are about to ask for work, keyed by build and the task they have just finished.
     returning: BTreeMap<(usize, TaskId), usize>,
-    pub(super) assignments: Vec<(usize, usize)>,
+    pub(super) assignments: Vec<Placed>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -85,6 +87,7 @@ impl<'a> Board<'a> {
                 .filter(|(_, worker)| is_free(worker))
                 .map(|(at, _)| at)
                 .collect(),
+            is_taken: workers().map(|(_, worker)| worker.busy.is_some()).collect(),
             claims,
             returning: workers()
                 .filter(|(_, worker)| is_returning(worker))
@@ -157,21 +160,62 @@ impl<'a> Board<'a> {
             .iter()
             .copied()
             .filter(|&worker| beats_waiting(worker) && self.allows(index, worker));
-        let best = allowed.min_by_key(|worker| self.preference(task, *worker, spared));
+        // The fewest GPUs missing, and then the fewest left over.
+        let fit = |worker: usize| {
+            let idle = self.lenders(index, worker).len();
+            (task.borrowed_gpus.saturating_sub(idle), idle)
+        };
+        let best = allowed
+            .filter(|&worker| !self.problem.workers[worker].is_new || fit(worker).0 == 0)
+            .min_by_key(|&worker| (fit(worker), self.preference(task, worker, spared)));
         let Some(worker) = best else {
             self.claims.count(task, |count| *count += 1);
             return false;
         };
+        let mut lenders = self.lenders(index, worker);
+        lenders.truncate(task.borrowed_gpus);
+        for &taken in lenders.iter().chain([&worker]) {
+            self.is_taken[taken] = true;
+        }
+        self.returning.retain(|_, other| !self.is_taken[*other]);
         let machine = &mut self.machines[self.machine_of[worker]];
-        machine.running += 1;
+        machine.running += 1 + lenders.len();
         machine.profiling |= task.exclusive;
         let served = self.shares.iter().map(|share| share.served).max().unwrap_or(0) + 1;
         let share = &mut self.shares[task.build];
         share.held += 1;
         share.served = served;
-        self.free.retain(|free| *free != worker);
-        self.assignments.push((index, worker));
+        self.free.retain(|free| !self.is_taken[*free]);
+        self.assignments.push(Placed {
+            task: index,
+            worker,
+            lenders,
+        });
         true
+    }
+
+    /// One worker for each idle GPU that this worker could borrow for a task. They need not be asking for work.
+    fn lenders(&self, task: usize, worker: usize) -> Vec<usize> {
+        let workers = &self.problem.workers;
+        let own = workers[worker].gpu.as_ref();
+        let Some(own) = own.filter(|_| self.problem.tasks[task].borrowed_gpus > 0) else {
+            return Vec::new();
+        };
+        let group = (0..workers.len()).filter_map(|other| {
+            let gpu = workers[other].gpu.as_ref()?;
+            (self.machine_of[other] == self.machine_of[worker] && gpu.group == own.group)
+                .then_some((other, &gpu.name))
+        });
+        let in_use = group
+            .clone()
+            .filter(|&(other, _)| other == worker || self.is_taken[other]);
+        let mut names: HashSet<_> = in_use.map(|(_, name)| name).collect();
+        let suits =
+            |other: usize| workers[other].hardware == workers[worker].hardware && self.could_run(task, other);
+        group
+            .filter(|&(other, name)| suits(other) && names.insert(name))
+            .map(|(other, _)| other)
+            .collect()
     }
 
     /// The free worker that has several GPUs, and more than any other.

@@ -2,11 +2,17 @@
 
 mod random;
 
-use super::{Busy, GpuDemand, Last, Problem, Ready, Share, Worker, place};
+use super::{Busy, GpuDemand, Last, Problem, Ready, Share, SharedGpu, Worker};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Family;
 use imgcalc_shared::task::TaskId;
 use std::collections::BTreeSet;
+
+/// The pairs of a task and its worker.
+fn place(problem: &Problem) -> Vec<(usize, usize)> {
+    let all = super::place(problem).into_iter();
+    all.map(|placed| (placed.task, placed.worker)).collect()
+}
 
 fn worker(machine: &str) -> Worker {
     Worker {
@@ -35,6 +41,7 @@ fn training(build: usize, path: f64) -> Ready {
         parent: None,
         family: None,
         gpus: GpuDemand::Most,
+        borrowed_gpus: 0,
     }
 }
 
@@ -299,4 +306,88 @@ fn the_training_that_most_work_waits_for_gets_the_most_gpus() {
         };
         assert_eq!(placed(vec![child(1)], vec![has_parent, with_gpus(8)]), [(0, 1)]);
     }
+}
+
+fn with_gpu(machine: &str, group: &str, gpu: u8) -> Worker {
+    Worker {
+        gpu: Some(SharedGpu {
+            group: group.into(),
+            name: gpu.to_string().into(),
+        }),
+        ..worker(machine)
+    }
+}
+
+/// The workers of each training that wants so many GPUs, its own first.
+fn teams(gpus: &[usize], workers: Vec<Worker>) -> Vec<Vec<usize>> {
+    let task = |gpus: &usize| Ready {
+        borrowed_gpus: gpus - 1,
+        ..training(0, 1.0)
+    };
+    let mut all = super::place(&problem(gpus.iter().map(task).collect(), workers));
+    all.sort_by_key(|placed| placed.task);
+    all.into_iter()
+        .map(|placed| [vec![placed.worker], placed.lenders].concat())
+        .collect()
+}
+
+#[test]
+fn trainings_on_several_gpus_fill_the_nodes_without_a_gap() {
+    let nodes = ["a", "b"]
+        .into_iter()
+        .flat_map(|machine| (0..4).map(move |gpu| with_gpu(machine, "g", gpu)));
+    assert_eq!(
+        teams(&[1, 2, 1, 4], nodes.collect()),
+        [vec![6], vec![4, 5], vec![7], vec![0, 1, 2, 3]]
+    );
+}
+
+#[test]
+fn a_training_borrows_only_idle_gpus_that_its_worker_can_reach() {
+    let workers = vec![
+        with_gpu("a", "g", 0),
+        // It has just finished a task.
+        Worker {
+            waiting: false,
+            ..with_gpu("a", "g", 1)
+        },
+        Worker {
+            waiting: false,
+            ..with_gpu("a", "g", 1)
+        },
+        Worker {
+            waiting: false,
+            ..with_gpu("a", "g", 0)
+        },
+        Worker {
+            waiting: false,
+            busy: Some(Busy::Work),
+            ..with_gpu("a", "g", 2)
+        },
+        Worker {
+            waiting: false,
+            ..with_gpu("a", "g", 2)
+        },
+        Worker {
+            closed: true,
+            ..with_gpu("a", "g", 3)
+        },
+        with_gpu("a", "other job", 4),
+        with_gpu("b", "g", 5),
+        worker("a"),
+    ];
+    assert_eq!(teams(&[8], workers), [[0, 1]]);
+}
+
+#[test]
+fn a_training_waits_for_the_other_workers_of_a_new_node() {
+    let node = |registered: u8| {
+        Vec::from_iter((0..registered).map(|gpu| Worker {
+            is_new: true,
+            ..with_gpu("a", "g", gpu)
+        }))
+    };
+    assert!(teams(&[4], node(3)).is_empty());
+    assert_eq!(teams(&[4], node(4)), [[0, 1, 2, 3]]);
+    assert_eq!(teams(&[1], node(1)), [[0]]);
 }

@@ -17,6 +17,7 @@ use crate::findings::Findings;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::release::Release;
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Input, Scores, Storage, Task, TaskId, TrainTask};
 
 /// A search method. It is implemented by the method's settings.
@@ -63,6 +64,10 @@ pub(crate) struct MethodFacts {
     pub(crate) keeps_answer: bool,
     /// Whether it times its own nets. The profile then times the spec's net on no format but the smallest.
     pub(crate) times_nets: bool,
+    /// Where its answer must keep its time, if it times its nets there.
+    pub(crate) serving: Option<Serving>,
+    /// The most images in a batch of the profile.
+    pub(crate) profiled_batch_max: u32,
     /// Whether it trains on so many formats that one task makes the columns of a whole family.
     pub(crate) shares_columns: bool,
     /// Whether baselines and finalists are tuned from its own nets: see [`Candidates::parent`].
@@ -96,6 +101,8 @@ impl MethodFacts {
         divides_budget: false,
         keeps_answer: false,
         times_nets: false,
+        serving: None,
+        profiled_batch_max: u32::MAX,
         shares_columns: true,
         fine_tunes: false,
         tuning_images: None,

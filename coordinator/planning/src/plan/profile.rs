@@ -79,7 +79,7 @@ pub(crate) fn access(build: &Build, formats: Vec<Format>, class: &str) -> Task {
         dataset: build.dataset,
         formats,
         representation: build.scratch.representation,
-        batch: build.batch,
+        batch: build.profiled_batch(),
         hardware: class.into(),
     })
 }
@@ -89,7 +89,7 @@ pub(crate) fn execute(build: &Build, net: &Net, shape: InputShape, class: &str) 
         net: net.clone(),
         shape,
         classes: build.classes,
-        batch: build.batch,
+        batch: build.profiled_batch(),
         hardware: class.into(),
         cpu_time: false,
     })
@@ -106,7 +106,7 @@ fn tasks(build: &Build, feasible: &[Format], class: &str) -> Vec<Task> {
         Task::ProfileFiles(FilesTask {
             dataset: build.dataset,
             files,
-            batch: build.batch,
+            batch: build.profiled_batch(),
             packed: build.search_rules() >= Release::V0_5,
             hardware: class.into(),
         })

@@ -28,30 +28,6 @@ pub struct Scaling {
     pub cost_longest: f64,
 }
 
-/// The workers of a [`Timeline`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SimulatedPool {
-    pub workers: usize,
-    /// The GPUs of each worker. Only trainings use more than one.
-    pub gpus: u16,
-}
-
-impl SimulatedPool {
-    /// Each further GPU of a training adds this share of the first one's speed. This is assumed, not measured.
-    pub const GPU_EFFICIENCY: f64 = 0.8;
-    /// A training gives each of its GPUs at least this many images of a batch.
-    const IMAGES_PER_GPU_MIN: u32 = 4;
-
-    /// How many times as fast a worker runs a task as one GPU does.
-    fn speed(self, task: &Task) -> f64 {
-        let Task::Train(task) = task else {
-            return 1.0;
-        };
-        let used = (task.hyper.batch_size / Self::IMAGES_PER_GPU_MIN).min(self.gpus.into());
-        1.0 + Self::GPU_EFFICIENCY * f64::from(used.saturating_sub(1))
-    }
-}
-
 /// A simulated run of a build.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
@@ -109,16 +85,6 @@ impl Timeline {
         run: &dyn Fn(&Task) -> (Outcome, f64),
         stop: &dyn Fn() -> bool,
     ) -> Result<Timeline, Unrehearsed> {
-        Timeline::on(build, SimulatedPool { workers, gpus: 1 }, run, stop)
-    }
-
-    /// The same on workers with several GPUs. `run` gives the seconds on one GPU.
-    pub fn on(
-        build: &Build,
-        pool: SimulatedPool,
-        run: &dyn Fn(&Task) -> (Outcome, f64),
-        stop: &dyn Fn() -> bool,
-    ) -> Result<Timeline, Unrehearsed> {
         let (build, mut results, _) = prepare(build)?;
         let build = build.adapted(DryRun::OnPool);
         let in_rounds = Vec::from_iter(
@@ -136,7 +102,7 @@ impl Timeline {
         let mut now = 0.0;
         while !stop() {
             let is_ready = |planned: &Planned| planned.needs.iter().all(|need| results.contains_key(need));
-            let idle = pool.workers - running.len();
+            let idle = workers - running.len();
             // Planning is slow, so it waits until a worker would be idle.
             if is_stale && waiting.iter().filter(|planned| is_ready(planned)).count() < idle {
                 let mut next = plan(&build, &results);
@@ -149,12 +115,7 @@ impl Timeline {
             }
             let ready = waiting.extract_if(.., |planned| is_ready(planned));
             for planned in ready.filter(|planned| started.insert(planned.id)).take(idle) {
-                let (mut outcome, alone) = run(&planned.task);
-                let speed = pool.speed(&planned.task);
-                let duration = alone / speed;
-                if let Outcome::Train(trained) = &mut outcome {
-                    trained.seconds /= speed;
-                }
+                let (outcome, duration) = run(&planned.task);
                 timeline.longest = timeline.longest.max(duration);
                 running.push(Running {
                     planned,

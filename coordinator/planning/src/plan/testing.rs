@@ -139,6 +139,7 @@ pub fn tasks(build: &Build) -> Vec<Task> {
 pub fn after_a_minute(build: &BuildId, order: u64, outcome: Option<Outcome>) -> Ended {
     let took = MachineTime {
         spans: vec![(60_000 * order, 60_000 * (order + 1))],
+        lent_ms: 0,
     };
     Ended {
         order,

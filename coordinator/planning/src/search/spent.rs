@@ -23,8 +23,15 @@ pub struct HoursError(f64);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MachineTime {
-    /// Start and end of each attempt, in milliseconds since 1970. Each attempt uses one device.
+    /// Start and end of each attempt, in milliseconds since 1970. Each attempt uses one worker.
     pub spans: Vec<(u64, u64)>,
+    /// The time of the further workers that have lent their GPUs to those attempts, in milliseconds.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub lent_ms: u64,
+}
+
+fn is_zero(ms: &u64) -> bool {
+    *ms == 0
 }
 
 /// The machine time of a search.
@@ -56,7 +63,7 @@ impl MachineTime {
     /// Sum over all attempts, in milliseconds.
     pub fn device_ms(&self) -> u64 {
         let lengths = self.spans.iter().map(|(from, until)| until.saturating_sub(*from));
-        lengths.fold(0, u64::saturating_add)
+        lengths.fold(self.lent_ms, u64::saturating_add)
     }
 }
 
@@ -143,6 +150,7 @@ mod tests {
     fn took(from_ms: u64, until_ms: u64) -> MachineTime {
         MachineTime {
             spans: vec![(from_ms, until_ms)],
+            lent_ms: 0,
         }
     }
 

@@ -56,6 +56,8 @@ pub struct SourceFacts {
     pub groups: Option<ObjectRef>,
     pub class_names: Vec<String>,
     pub has_originals: bool,
+    /// The images in a row group; 0 if it is not known.
+    pub row_group: u32,
     /// See [`crate::confirm::Reference::are_frames`].
     pub are_frames: bool,
     /// The number of images beyond the first of their group of near-duplicates.
@@ -105,6 +107,7 @@ impl From<&Manifest> for DatasetFacts {
                 near_duplicates: manifest.near_duplicates(),
                 has_named_groups: manifest.has_named_groups(),
                 are_frames: false,
+                row_group: manifest.row_group,
                 has_originals: !manifest.originals.is_empty(),
             },
             has_avif: false,

@@ -33,9 +33,9 @@ pub struct Reading {
 }
 
 impl Account {
-    /// Adds the time of an attempt.
-    pub fn add(&mut self, from_ms: u64, until_ms: u64) {
-        let took_ms = until_ms.saturating_sub(from_ms);
+    /// Adds the time of an attempt, and of the workers that lend it their GPUs.
+    pub fn add(&mut self, from_ms: u64, until_ms: u64, lenders: &[String]) {
+        let took_ms = until_ms.saturating_sub(from_ms) * (1 + lenders.len() as u64);
         if self.answered_at_ms.is_some_and(|at_ms| from_ms >= at_ms) {
             self.worked_after_answer_ms += took_ms;
         } else {
@@ -73,7 +73,7 @@ impl State {
         let leased = self.tasks.values().filter(|record| record.lease().is_some());
         for attempt in leased.filter_map(|record| record.attempts.last()) {
             if attempt.build == *id {
-                account.add(attempt.started_at_ms, account.reading.at_ms);
+                account.add(attempt.started_at_ms, account.reading.at_ms, &attempt.lenders);
             }
         }
         self.spending_with(id, account)
@@ -101,16 +101,18 @@ impl State {
         let Some(attempt) = leased.and_then(|record| record.attempts.last()).cloned() else {
             return;
         };
-        *self.worked_ms.entry(attempt.worker).or_default() += at_ms.saturating_sub(attempt.started_at_ms);
+        for worker in attempt.lenders.iter().chain([&attempt.worker]) {
+            *self.worked_ms.entry(worker.clone()).or_default() += at_ms.saturating_sub(attempt.started_at_ms);
+        }
         if let Some(account) = self.account_mut(&attempt.build) {
-            account.add(attempt.started_at_ms, at_ms);
+            account.add(attempt.started_at_ms, at_ms, &attempt.lenders);
         }
     }
 
     /// Adds the time for which an attempt went on after it had lost its lease.
     pub(super) fn charge_late(&mut self, attempt: &Attempt, at_ms: u64) {
         if let Some((failed_at_ms, account)) = attempt.failed_at_ms.zip(self.account_mut(&attempt.build)) {
-            account.add(failed_at_ms, at_ms);
+            account.add(failed_at_ms, at_ms, &attempt.lenders);
         }
     }
 

@@ -45,6 +45,9 @@ pub struct Attempt {
     pub build: BuildId,
     /// Number of the worker's request that the lease answered; 0 if the worker does not number its requests.
     pub sequence: u64,
+    /// The workers whose GPUs it uses too. Their time counts as its own does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lenders: Vec<String>,
     /// Milliseconds since 1970.
     pub started_at_ms: u64,
     pub failure: Option<Failure>,

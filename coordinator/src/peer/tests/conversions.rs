@@ -54,6 +54,7 @@ async fn a_conversion_goes_to_the_workers_that_can_do_it_until_it_is_withdrawn()
         hardware: "cpu".into(),
         base: None,
         temporary: false,
+        gpu: None,
         versions,
     };
     leader.register(earlier).await.unwrap();

@@ -29,6 +29,7 @@ async fn register_second(leader: &Peer, machine: &str) -> Result<(), LeaderError
         hardware: "cpu".into(),
         base: None,
         temporary: false,
+        gpu: None,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await
@@ -127,6 +128,7 @@ async fn a_build_does_not_wait_for_the_workers_of_another_base() {
         hardware: "cpu".into(),
         base: Some("s3://b".into()),
         temporary: false,
+        gpu: None,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await.unwrap();
@@ -201,6 +203,7 @@ async fn what_a_worker_cannot_do_goes_to_another_even_on_the_same_machine() {
             hardware: "cpu".into(),
             base: None,
             temporary: false,
+            gpu: None,
             versions: imgcalc_shared::task::Versions::current().clone(),
         };
         leader.register(facts).await.unwrap();

@@ -4,6 +4,8 @@
 #include "../native.h"
 
 #include <ATen/core/Tensor.h>
+#include <ATen/ops/_amp_foreach_non_finite_check_and_unscale.h>
+#include <ATen/ops/_amp_update_scale.h>
 #include <ATen/ops/_foreach_copy.h>
 #include <ATen/ops/_foreach_norm.h>
 #include <ATen/ops/_fused_adamw.h>
@@ -41,6 +43,10 @@ struct Reached {
     }
 };
 
+std::optional<at::Tensor> optional(const at::Tensor *tensor) {
+    return tensor ? std::optional(*tensor) : std::nullopt;
+}
+
 } // namespace
 
 extern "C" const char *imgcalc_forget_gradients(at::Tensor *const *leaves, size_t count) {
@@ -67,6 +73,19 @@ extern "C" const char *imgcalc_clip_gradients(at::Tensor *const *leaves, size_t 
     });
 }
 
+// Divides the gradients by `scale`, and sets `overflow` to whether any is not finite. Then halves the scale if so, or doubles it after
+// `interval` steps without an overflow, which `good_steps` counts. It does not wait for the device.
+extern "C" const char *imgcalc_unscale_gradients(at::Tensor *const *leaves, size_t count, at::Tensor *scale,
+                                                 at::Tensor *good_steps, at::Tensor *overflow, int64_t interval) {
+    return guarded([&] {
+        const Reached reached(leaves, count);
+        overflow->zero_();
+        if (reached.gradients.empty()) return;
+        at::_amp_foreach_non_finite_check_and_unscale_(reached.gradients, *overflow, scale->reciprocal());
+        at::_amp_update_scale_(*scale, *good_steps, *overflow, 2.0, 0.5, interval);
+    });
+}
+
 extern "C" const char *imgcalc_copy_each(at::Tensor *const *to, at::Tensor *const *from, size_t count) {
     return guarded([&] {
         Tensors targets, sources;
@@ -78,21 +97,24 @@ extern "C" const char *imgcalc_copy_each(at::Tensor *const *to, at::Tensor *cons
     });
 }
 
+// Both steps change nothing if `overflow` is given and holds 1.
 extern "C" const char *imgcalc_sgd(at::Tensor *const *leaves, at::Tensor *const *momenta, size_t count,
-                                   double weight_decay, double momentum, double learning_rate) {
+                                   double weight_decay, double momentum, double learning_rate,
+                                   const at::Tensor *overflow) {
     return guarded([&] {
         Reached reached(leaves, count);
         // libtorch refuses a state if there is no momentum.
         Tensors states = momentum == 0.0 ? Tensors() : reached.of(momenta);
         at::_fused_sgd_(reached.leaves, reached.gradients, states, weight_decay, momentum, learning_rate,
-                        /*dampening=*/0.0, /*nesterov=*/false, /*maximize=*/false, /*is_first_step=*/false);
+                        /*dampening=*/0.0, /*nesterov=*/false, /*maximize=*/false, /*is_first_step=*/false,
+                        /*grad_scale=*/std::nullopt, optional(overflow));
     });
 }
 
 extern "C" const char *imgcalc_adamw(at::Tensor *const *leaves, at::Tensor *const *first,
                                      at::Tensor *const *second, size_t count, double number,
                                      double weight_decay, double first_decay, double second_decay,
-                                     double epsilon, double learning_rate) {
+                                     double epsilon, double learning_rate, const at::Tensor *overflow) {
     return guarded([&] {
         Reached reached(leaves, count);
         if (reached.leaves.empty()) return;
@@ -101,6 +123,6 @@ extern "C" const char *imgcalc_adamw(at::Tensor *const *leaves, at::Tensor *cons
         const Tensors steps(reached.leaves.size(), step);
         at::_fused_adamw_(reached.leaves, reached.gradients, firsts, seconds, {}, steps, learning_rate,
                           first_decay, second_decay, weight_decay, epsilon, /*amsgrad=*/false,
-                          /*maximize=*/false);
+                          /*maximize=*/false, /*grad_scale=*/std::nullopt, optional(overflow));
     });
 }

@@ -2,6 +2,7 @@
 
 #![allow(unsafe_code)] // C functions that take tensors by address; the slices outlive the call
 
+use super::LossScale;
 use crate::EngineError;
 use crate::native::to_result;
 use std::ffi::{c_char, c_void};
@@ -20,6 +21,14 @@ unsafe extern "C" {
     fn imgcalc_forget_gradients(leaves: *const *const c_void, count: usize) -> *const c_char;
     fn imgcalc_gradient_norm(leaves: *const *const c_void, count: usize, norm: *mut c_void) -> *const c_char;
     fn imgcalc_clip_gradients(leaves: *const *const c_void, count: usize, most: f64) -> *const c_char;
+    fn imgcalc_unscale_gradients(
+        leaves: *const *const c_void,
+        count: usize,
+        scale: *mut c_void,
+        good_steps: *mut c_void,
+        overflow: *mut c_void,
+        interval: i64,
+    ) -> *const c_char;
     fn imgcalc_copy_each(to: *const *const c_void, from: *const *const c_void, count: usize)
     -> *const c_char;
     fn imgcalc_sgd(
@@ -29,6 +38,7 @@ unsafe extern "C" {
         weight_decay: f64,
         momentum: f64,
         learning_rate: f64,
+        overflow: *const c_void,
     ) -> *const c_char;
     fn imgcalc_adamw(
         leaves: *const *const c_void,
@@ -41,6 +51,7 @@ unsafe extern "C" {
         second_decay: f64,
         epsilon: f64,
         learning_rate: f64,
+        overflow: *const c_void,
     ) -> *const c_char;
 }
 
@@ -55,6 +66,22 @@ pub(super) fn clip_gradients(leaves: &[Tensor], most: f64) -> Result<(), EngineE
     let leaves = addresses(leaves);
     // SAFETY: the list holds `count` tensor addresses, none of which is retained.
     to_result(unsafe { imgcalc_clip_gradients(leaves.as_ptr(), leaves.len(), most) })
+}
+
+/// Takes the scale out of the leaves' gradients, and adapts it for the next step.
+pub(super) fn unscale_gradients(leaves: &[Tensor], scale: &mut LossScale) -> Result<(), EngineError> {
+    let leaves = addresses(leaves);
+    // SAFETY: the list holds `count` tensor addresses; neither they nor the three other tensors are retained.
+    to_result(unsafe {
+        imgcalc_unscale_gradients(
+            leaves.as_ptr(),
+            leaves.len(),
+            scale.factor.as_mut_ptr().cast(),
+            scale.good_steps.as_mut_ptr().cast(),
+            scale.overflow.as_mut_ptr().cast(),
+            LossScale::GROWTH_STEPS,
+        )
+    })
 }
 
 /// Sets `norm` to the Euclidean norm of the leaves' gradients, if they have any.
@@ -72,8 +99,14 @@ pub(crate) fn copy_each(to: &[Tensor], from: &[Tensor]) -> Result<(), EngineErro
     to_result(unsafe { imgcalc_copy_each(to.as_ptr(), from.as_ptr(), to.len()) })
 }
 
-/// One SGD step over all leaves that have a gradient. `momenta` is in the same order as `leaves`.
-pub(super) fn sgd(leaves: &[Tensor], momenta: &[Tensor], factors: Factors) -> Result<(), EngineError> {
+/// One SGD step over all leaves that have a gradient. `momenta` is in the same order as `leaves`. If `overflow` holds 1, the step is
+/// skipped.
+pub(super) fn sgd(
+    leaves: &[Tensor],
+    momenta: &[Tensor],
+    factors: Factors,
+    overflow: Option<&Tensor>,
+) -> Result<(), EngineError> {
     assert_eq!(leaves.len(), momenta.len());
     let (leaves, momenta) = (addresses(leaves), addresses(momenta));
     // SAFETY: both lists hold `count` tensor addresses, none of which is retained.
@@ -85,6 +118,7 @@ pub(super) fn sgd(leaves: &[Tensor], momenta: &[Tensor], factors: Factors) -> Re
             factors.weight_decay,
             factors.momentum,
             factors.learning_rate,
+            address(overflow),
         )
     })
 }
@@ -96,6 +130,7 @@ pub(super) fn adamw(
     factors: Factors,
     (second_decay, epsilon): (f64, f64),
     number: u64,
+    overflow: Option<&Tensor>,
 ) -> Result<(), EngineError> {
     assert!(leaves.len() == first.len() && leaves.len() == second.len());
     let (leaves, first, second) = (addresses(leaves), addresses(first), addresses(second));
@@ -112,8 +147,13 @@ pub(super) fn adamw(
             second_decay,
             epsilon,
             factors.learning_rate,
+            address(overflow),
         )
     })
+}
+
+fn address(tensor: Option<&Tensor>) -> *const c_void {
+    tensor.map_or(std::ptr::null(), |tensor| tensor.as_ptr().cast())
 }
 
 fn addresses(tensors: &[Tensor]) -> Vec<*const c_void> {

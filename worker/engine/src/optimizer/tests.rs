@@ -125,3 +125,37 @@ fn a_backward_pass_after_clearing_leaves_only_its_own_gradients() {
     assert!((norms[0] - (numbers as f64).sqrt()).abs() < 1e-3, "{norms:?}");
     assert_eq!(norms[0], norms[1]);
 }
+
+#[test]
+fn a_scaled_loss_takes_the_same_step_and_an_overflow_takes_none() {
+    for rule in [training::Optimizer::Sgd, training::Optimizer::AdamW] {
+        let after = |is_scaled: bool, slopes: &[f64]| {
+            let mut network = network();
+            let hyper = Hyper {
+                optimizer: rule,
+                ..Hyper::default()
+            };
+            let mut optimizer = Optimizer::new(&mut network, &hyper).unwrap();
+            if is_scaled {
+                optimizer.scale_loss().unwrap();
+            }
+            for &slope in slopes {
+                let loss = optimizer.leaves[0].sum(Kind::Float) * slope;
+                optimizer.backward(&loss).unwrap();
+                optimizer.step(0.1, 1).unwrap();
+            }
+            let factor = optimizer
+                .scale
+                .as_ref()
+                .map(|scale| scale.factor.double_value(&[]));
+            (optimizer.values(&network).unwrap(), factor)
+        };
+        let (expected, _) = after(false, &[0.5]);
+        assert!(expected != after(false, &[]).0);
+        assert!(
+            after(true, &[0.5]) == (expected.clone(), Some(4096.0)),
+            "{rule:?}"
+        );
+        assert!(after(true, &[1e36, 0.5]) == (expected, Some(2048.0)), "{rule:?}");
+    }
+}

@@ -21,7 +21,7 @@ use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::field::ensure;
 use imgcalc_shared::net::Shares;
 use imgcalc_shared::task::EpochPoint;
-use imgcalc_shared::training::{Measure, Net, Representation};
+use imgcalc_shared::training::{Measure, Net, Precision, Representation};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use tch::{Device, Kind, Tensor};
@@ -85,6 +85,8 @@ pub(crate) struct Run<'a> {
     images_here: u64, // since this process started or resumed the training
     steps_here: u64,
     time_here: Duration,
+    /// The images and the time until a GPU's first loss was read. cuDNN searches for its algorithms in those steps.
+    warm_up: Option<(u64, Duration)>,
 }
 
 impl<'a> Run<'a> {
@@ -93,12 +95,12 @@ impl<'a> Run<'a> {
         let side = feeds.train.blocks().side();
         let shape = course.hyper.representation.shape(feeds.train.shape(), side);
         let network = Network::new(net, shape, feeds.classes, device::device())?;
-        Run::of(
-            network,
-            TrainingInputs::new(net.net(), course, feeds),
-            course,
-            feeds,
-        )
+        let identity = TrainingInputs::new(net.net(), course, feeds);
+        let mut run = Run::of(network, identity, course, feeds)?;
+        if course.hyper.precision == Precision::Bf16 && !device::has_bfloat16() && run.gate.is_none() {
+            run.optimizer.scale_loss()?;
+        }
+        Ok(run)
     }
 
     /// A training of the largest net together with the nets that share its weights.
@@ -192,6 +194,7 @@ impl<'a> Run<'a> {
             images_here: 0,
             steps_here: 0,
             time_here: Duration::ZERO,
+            warm_up: None,
         })
     }
 
@@ -257,6 +260,9 @@ impl<'a> Run<'a> {
             self.images_here += images;
             self.time_here += start.elapsed();
             if is_due && step < self.steps {
+                if values.device().is_cuda() {
+                    self.warm_up.get_or_insert((self.images_here, self.time_here));
+                }
                 observer.progress(&self.progress());
             }
         }
@@ -344,7 +350,10 @@ impl<'a> Run<'a> {
         numbers.push(self.optimizer.gradient_norm()?);
         let numbers = Tensor::f_stack(&numbers, 0)?.f_to_kind(Kind::Double)?;
         let mut numbers = Vec::<f64>::try_from(numbers.f_to_device(Device::Cpu)?)?;
-        let norm = numbers.pop();
+        // With a scaled loss, an overflow only skips its step.
+        let norm = numbers
+            .pop()
+            .filter(|norm| norm.is_finite() || !self.optimizer.scales_loss());
         let last = unseen.len() - 1;
         for (at, (one, loss)) in unseen.into_iter().zip(numbers).enumerate() {
             let norm = norm.filter(|_| at == last);
@@ -407,6 +416,8 @@ impl<'a> Run<'a> {
         let test = test.map(|feed| self.accuracies(feed, window_bytes, last.epoch));
         let detected = detector::evaluate(&self.network, &self.input, &mut feeds.validation, window_bytes)?;
         let state = self.course.leg.map(|_| checkpoint::write(&self));
+        let (warm_up_images, warm_up_time) = self.warm_up.unwrap_or_default();
+        let timed_images = self.images_here - warm_up_images;
         Ok(Trained {
             weights: weights::write(
                 net,
@@ -422,8 +433,8 @@ impl<'a> Run<'a> {
             test_accuracy: test.transpose()?.map(|(accuracy, _)| accuracy),
             detected,
             parameters: self.network.parameters(),
-            image_seconds: (self.course.hyper.tuning.is_some() && self.images_here > 0)
-                .then(|| self.time_here.as_secs_f64().max(1e-9) / self.images_here as f64),
+            image_seconds: (self.course.hyper.tuning.is_some() && timed_images > 0)
+                .then(|| (self.time_here - warm_up_time).as_secs_f64().max(1e-9) / timed_images as f64),
             curve: self.curve.split_off(self.course.after() as usize),
         })
     }

@@ -19,6 +19,7 @@ fn tuned(tuning: Tuning) -> Hyper {
 fn steps(steps: u32) -> Hyper {
     tuned(Tuning::Steps(TuningSteps {
         steps,
+        borrowed_gpus: 0,
         warmup_steps: 2,
         rate_shares: [1.0, 0.0],
         frozen: 0.0,

@@ -111,6 +111,7 @@ impl Coordinator {
 
     pub fn assign(&self, build: &str, token: u64, base: &str, task: &Task) {
         self.hand_out(Assignment {
+            lent_gpus: Vec::new(),
             task_json: to_wire(task),
             token,
             base: base.into(),

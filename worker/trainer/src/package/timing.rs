@@ -1,18 +1,20 @@
-//! Times packages in the predictor: from the bytes that a client sends to the answers, in batches, on one thread. The clock is
-//! that thread's CPU time, because other work would interrupt a slow net more often than a fast one.
+//! Times packages in the predictor: from the bytes that a client sends to the answers, as they will be served. On one core, the clock
+//! is the thread's CPU time, because other work would interrupt a slow net more often than a fast one. Otherwise it is the wall clock.
 
 use imgcalc_codec::batch::Batch;
 use imgcalc_codec::{Picture, Transform, prepare};
 
-use imgcalc_infer::batches::BATCH_MAX;
 use imgcalc_infer::steps::Steps;
 use imgcalc_infer::{Input, Predictor, Runtime};
 use imgcalc_shared::package::Package;
 use imgcalc_shared::package::order::Cost;
 use imgcalc_shared::profile::InferenceTime;
+use imgcalc_shared::serving::Serving;
+use imgcalc_worker::onnx_runtime;
 use imgcalc_worker::stages::clocks::cpu_time;
 
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 /// Clients send this many images together, or as many as have this many values.
 pub(super) const SENT_IMAGES: usize = 64;
@@ -21,7 +23,7 @@ const ROUNDS: usize = 7;
 /// A batch is repeated for this long within a round, or this often. Its first run finds the caches filled by another net.
 const ROUND_TIME: Duration = Duration::from_millis(20);
 const REPEATS_MAX: usize = 5;
-/// Slow nets get smaller batches, which take about this long. On a CPU, larger ones would not make them faster.
+/// Slow nets and large files get smaller batches, which keep each core busy for about this long. Larger ones would not be faster.
 const BATCH_TIME: Duration = Duration::from_millis(250);
 
 /// Some images, as a client has them.
@@ -36,6 +38,26 @@ pub(crate) struct Timed {
     predictor: Predictor,
     sent: Sent,
     batch: usize,
+    clock: fn() -> Duration,
+}
+
+/// ONNX Runtime on the device and the cores for serving. Fails if this process has fewer.
+pub(crate) fn runtime_for(serving: Serving) -> anyhow::Result<Runtime> {
+    let cores = imgcalc_worker::hardware::cores();
+    anyhow::ensure!(
+        serving.cores <= cores,
+        "serving needs {} cores, but this machine offers {cores}",
+        serving.cores
+    );
+    if serving.has_gpu() {
+        return onnx_runtime::on_gpu(serving.cores.into());
+    }
+    Ok(onnx_runtime::on_cpu()?.with_threads(serving.cores.into()))
+}
+
+fn wall_time() -> Duration {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed()
 }
 
 impl Sent {
@@ -50,6 +72,14 @@ impl Sent {
             package.clone().into(),
             values.collect::<Result<_, _>>()?,
         ))
+    }
+
+    /// Images without any content, for timing only the net.
+    pub(crate) fn blank(package: &Package, images: u32) -> Sent {
+        let values = package.shape().values();
+        let count = (SENT_VALUES_MAX / values).clamp(1, images.max(1) as usize);
+        let blank = vec![0; package.format.values(package.size) as usize * usize::from(package.channels)];
+        Sent::Encoded(package.clone().into(), vec![blank; count])
     }
 
     /// The bytes per image, and no times yet.
@@ -82,26 +112,30 @@ impl Sent {
 }
 
 impl Timed {
-    /// Chooses the size of the batches, and warms the net up.
-    pub(crate) fn new(runtime: &Runtime, file: &[u8], sent: Sent) -> anyhow::Result<Timed> {
-        let predictor = Predictor::new(Steps::open(runtime, file, 0.0)?, 1)?;
+    /// Chooses the size of the batches, and warms the net up. The runtime comes from [`runtime_for`].
+    pub(crate) fn new(runtime: &Runtime, serving: Serving, file: &[u8], sent: Sent) -> anyhow::Result<Timed> {
+        let cores = usize::from(serving.cores);
+        let predictor = Predictor::new(Steps::open(runtime, file, 0.0)?, cores)?;
+        let has_one_thread = cores == 1 && !serving.has_gpu();
         let mut timed = Timed {
             predictor,
             sent,
             batch: 1,
+            clock: if has_one_thread { cpu_time } else { wall_time },
         };
         let alone_us = timed.run(1)?.total_us().min(timed.run(1)?.total_us());
         let fitting = (1e6 * BATCH_TIME.as_secs_f64() / alone_us) as usize;
-        timed.batch = fitting.clamp(1, BATCH_MAX.min(timed.sent.len()));
+        let most = timed.sent.len().min(serving.batch as usize).max(1);
+        timed.batch = fitting.max(1).saturating_mul(cores).min(most);
         timed.run(timed.batch)?;
         Ok(timed)
     }
 
     /// The median time per image over a few batches. It includes no reading.
     pub(crate) fn round(&mut self) -> anyhow::Result<InferenceTime> {
-        let end = cpu_time() + ROUND_TIME;
+        let end = (self.clock)() + ROUND_TIME;
         let mut times = vec![self.run(self.batch)?];
-        while times.len() < REPEATS_MAX && cpu_time() < end {
+        while times.len() < REPEATS_MAX && (self.clock)() < end {
             times.push(self.run(self.batch)?);
         }
         times.sort_by(|a, b| a.total_us().total_cmp(&b.total_us()));
@@ -111,7 +145,7 @@ impl Timed {
     /// The time per image in one batch.
     fn run(&mut self, images: usize) -> anyhow::Result<InferenceTime> {
         let request = self.sent.request(images)?;
-        let begin = cpu_time();
+        let begin = (self.clock)();
         let mut inputs = Vec::new();
         for file in request {
             match self.sent {
@@ -122,13 +156,13 @@ impl Timed {
             }
         }
         let mut log = Vec::new();
-        let mut job = self.predictor.timed_job(cpu_time, 0, &mut log);
+        let mut job = self.predictor.timed_job(self.clock, 0, &mut log);
         job.add(inputs);
         for result in job.finish() {
             result?;
         }
         // A coarse clock may not have advanced.
-        let whole = (cpu_time() - begin).max(Duration::from_micros(1));
+        let whole = ((self.clock)() - begin).max(Duration::from_micros(1));
         let in_net: Duration = log.iter().map(|work| work.net).sum();
         let per_image_us = |time: Duration| 1e6 * time.as_secs_f64() / images as f64;
         Ok(InferenceTime {

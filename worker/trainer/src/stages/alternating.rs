@@ -5,11 +5,11 @@ mod packages;
 use super::access::{FormatSample, scratch::Scratch, stored_batch::StoredBatch};
 use super::steady::Steady;
 use super::{Observer, definition, files, stop_if_asked, train};
-use imgcalc_data::{Base, dataset};
+use imgcalc_data::Base;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::profile::{Access, InferenceTime, Timing};
 use imgcalc_shared::task::{AlternatingTask, Failure, FinalistTimes, NetRuntime, Outcome, Storage};
-use imgcalc_worker::stages::sample::{Transformed, as_files, sample};
+use imgcalc_worker::stages::sample::{Transformed, as_files, few_of, sample};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -21,30 +21,36 @@ type Measurement<'a> = Box<dyn Fn(&mut Steady) -> Result<Access, Failure> + 'a>;
 
 pub(super) fn run(
     base: &Base,
+    manifest: &Manifest,
     task: &AlternatingTask,
     threads: u16,
     steady: &mut Steady,
     observer: &dyn Observer,
 ) -> Result<Outcome, Failure> {
     imgcalc_engine::set_threads(threads.into());
-    let manifest = dataset::load_manifest(base, &task.dataset)?;
     if task.reference_net.is_none() {
-        let rows = engine_times(base, &manifest, task, steady, observer)?;
+        let rows = engine_times(base, manifest, task, steady, observer)?;
         return Ok(Outcome::ProfileAlternating { rows });
     }
-    let Some(&Storage::Files(reference)) = task.storages.first() else {
-        return Err(Failure::application("the reference must be ordinary files"));
+    let reference = match task.storages.first() {
+        _ if task.is_net_only => None,
+        Some(&Storage::Files(reference)) => Some(reference),
+        _ => return Err(Failure::application("the reference must be ordinary files")),
     };
-    let (runtime, rows, on_source_us) = match packages::times(base, &manifest, task, steady, observer)? {
+    let (runtime, rows, on_source_us) = match packages::times(base, manifest, task, steady, observer)? {
         Some(times) => (NetRuntime::OnnxRuntime, times.rows, times.on_source_us),
         None => (
             NetRuntime::Libtorch,
-            engine_times(base, &manifest, task, steady, observer)?,
+            engine_times(base, manifest, task, steady, observer)?,
             Vec::new(),
         ),
     };
-    let (files, _) = as_files(base, &manifest, reference, task.batch)?;
-    let unpacked_read_us = StoredBatch::unpacked(base, &files)?.read_us(steady, task.batch)?;
+    let mut unpacked_read_us = 0.0;
+    if let Some(reference) = reference {
+        let (files, _) = as_files(base, manifest, reference, task.batch)?;
+        let (few, images) = few_of(&files, reference, task.batch);
+        unpacked_read_us = StoredBatch::unpacked(base, few)?.read_us(steady, images)?;
+    }
     Ok(Outcome::ProfileFinalists(FinalistTimes {
         rows,
         runtime,
@@ -73,15 +79,16 @@ fn engine_times(
     let pairs = task.pairs();
     let prepared = pairs
         .iter()
+        .filter(|_| !task.is_net_only)
         .map(|&(storage, _)| prepare(base, manifest, task, storage));
     let prepared: Vec<Measurement> = prepared.collect::<Result<_, _>>()?;
-    let mut rows = vec![Vec::new(); prepared.len()];
+    let mut rows = vec![Vec::new(); pairs.len()];
     for round in 0..AlternatingTask::ROUNDS {
         // A net does the same work on inputs of the same shape. Measuring it twice would only add noise to their ratio.
         let mut executed = BTreeMap::new();
-        for at in turns(round, prepared.len()) {
+        for at in turns(round, pairs.len()) {
             stop_if_asked(observer)?;
-            let access = prepared[at](steady)?;
+            let access = prepared.get(at).map(|measure| measure(steady)).transpose()?;
             let (storage, net) = pairs[at];
             let is_other = *net != task.net;
             let net = other_net.as_ref().filter(|_| is_other).unwrap_or(&finalist_net);
@@ -96,7 +103,10 @@ fn engine_times(
                     place.insert(Timing::of(micros.collect(), batch))
                 }
             };
-            rows[at].push(InferenceTime::median(&access, execute));
+            rows[at].push(match access {
+                Some(access) => InferenceTime::median(&access, execute),
+                None => InferenceTime::of_net(execute.median_us),
+            });
         }
     }
     Ok(rows)
@@ -121,7 +131,10 @@ fn prepare<'a>(
         Storage::Files(files) => {
             let sample = files::FilesSample::new(manifest, files, task.reference_net.is_some());
             let (contents, _) = as_files(base, manifest, files, batch)?;
-            Box::new(move |steady| sample.measure(steady, base, batch, &contents))
+            Box::new(move |steady| {
+                let (few, images) = few_of(&contents, files, batch);
+                sample.measure(steady, base, images, few)
+            })
         }
     })
 }

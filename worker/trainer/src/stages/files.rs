@@ -15,7 +15,7 @@ use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::{Access, AccessProfile};
 use imgcalc_shared::task::{Failure, Files, FilesTask, Outcome};
 use imgcalc_shared::training::{InputShape, Representation};
-use imgcalc_worker::stages::sample::as_files;
+use imgcalc_worker::stages::sample::{as_files, few_of};
 use std::time::Instant;
 
 /// Runs a [`FilesTask`]. Decoding happens on one thread.
@@ -37,11 +37,12 @@ pub(super) fn run(
     let manifest = dataset::load_manifest(base, dataset)?;
     let sample = FilesSample::new(&manifest, *measured, *packed);
     let (all, singly) = as_files(base, &manifest, *measured, *batch)?;
+    let (few, images) = few_of(&all, *measured, *batch);
     stop_if_asked(observer)?;
     let unpacked_read_us = packed
-        .then(|| StoredBatch::unpacked(base, &all)?.read_us(steady, *batch))
+        .then(|| StoredBatch::unpacked(base, few)?.read_us(steady, images))
         .transpose()?;
-    let batch = sample.measure(steady, base, *batch, &all)?;
+    let batch = sample.measure(steady, base, images, few)?;
     stop_if_asked(observer)?;
     let single = sample.measure(steady, base, 1, &singly)?;
     Ok(Outcome::ProfileFiles {

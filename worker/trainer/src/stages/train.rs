@@ -97,7 +97,8 @@ pub(super) fn run(
                 |examples| head::fit(examples, lessons),
             )?);
         }
-        let devices = companions::useful(context.devices, feeds.train.len().min(hyper.batch_size as usize));
+        let batch = feeds.train.len().min(hyper.batch_size as usize);
+        let devices = companions::useful(context.devices, batch, imgcalc_engine::device_name() == "cuda");
         let mut train = |team: Option<&Team>| {
             let course = Course {
                 hyper,
@@ -174,7 +175,7 @@ pub(super) fn with_fitting_batch<T>(
                     && hyper.batch_auto
                     && hyper.batch_size >= 2 * BATCH_MIN =>
             {
-                hyper.batch_size /= 2;
+                hyper.halve_batch();
                 tracing::warn!(
                     batch = hyper.batch_size,
                     "halving the batch size: {}",

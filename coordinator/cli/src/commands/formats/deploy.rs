@@ -27,6 +27,7 @@ use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Sampling, Size};
 use imgcalc_shared::package::order::{Delivery, Order, OrderedNet};
 use imgcalc_shared::package::{InputType, Package, Precision, Variant};
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Files, Storage};
 use imgcalc_shared::training::Net;
 use shown::Shown;
@@ -62,7 +63,8 @@ pub(crate) struct Args {
     /// Let nets on smaller pictures answer first, in as many steps as pay. Clients send more of an image only while the nets are unsure.
     #[arg(long)]
     incremental: bool,
-    /// The most time that all steps together may take for one image on one thread here, for example 5ms.
+    /// The most time that all steps together may take for one image, for example 5ms. It is measured here, on one thread unless the
+    /// search has named other cores or a GPU.
     #[arg(long, value_name = "TIME", requires = "incremental", value_parser = humantime::parse_duration)]
     latency: Option<Duration>,
     /// Use exactly these early steps. 2x3,4 is an ensemble of three nets on keep 2, and then one net on keep 4.
@@ -228,6 +230,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
             Subset::first(0, 0, 0)
         },
         reference: build.reference(),
+        serving: build.serving().unwrap_or(Serving::one_core(Serving::BATCH_MAX)),
         replaced_net: (trained[0].net != build.net)
             .then(|| (build.net.clone(), build.scratch.representation)),
     };

@@ -15,10 +15,10 @@ mod spec;
 mod tournament;
 
 use crate::run::build::{BuildArgs, Cost, on_group, to_end};
-use crate::run::import;
 use crate::run::model::ModelArgs;
 use crate::run::protect::ProtectArgs;
 use crate::run::source::SourceArgs;
+use crate::run::{gpus, import};
 use crate::show::answer::print_confirmation;
 use crate::show::output::Output;
 use anyhow::{Context, ensure};
@@ -132,7 +132,7 @@ pub(crate) struct Args {
     /// --pools, or else `base` in the data directory].
     #[arg(long)]
     base: Option<String>,
-    /// Number of local workers [default: one with a GPU; otherwise two; with --model, up to four, or one for each GPU].
+    /// Number of local workers [default: one for each GPU; without any, two, or up to four with --model].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: Option<u16>,
     /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
@@ -164,6 +164,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let data_dir = &target.data_dir.0;
     block_in_place(|| arguments.speed.check(arguments.goal, arguments.time.is_some()))?;
     arguments.choose_site(target).await?;
+    block_in_place(|| arguments.check_serving())?;
     // A data directory that is in use is refused before anything in it is changed.
     if arguments.site.is_here() && !arguments.spec_only && target.data_dir.holder()?.is_some() {
         target.data_dir.lock(&arguments.what())?;
@@ -391,6 +392,8 @@ impl Args {
             time: self.time,
             lose: self.lose.filter(|_| self.is_for_tournament),
             bytes: self.tournament.bytes,
+            serve_on: self.tournament.serve_on,
+            serve_cores: self.tournament.serve_cores,
             ..JointSearch::default()
         })
     }
@@ -439,9 +442,13 @@ impl Args {
         }
         let cores = cores();
         let has_gpu = !hardware_class(1, 1)?.starts_with("cpu-");
-        let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });
+        let workers = self.workers.unwrap_or(if has_gpu {
+            gpus::count().max(1)
+        } else {
+            cores.min(2)
+        });
         // Workers that compete for cores would take longer than their timings say, and spend a budget faster.
-        let threads_per_core = if self.budget.is_some() { 1 } else { 2 };
+        let threads_per_core = if self.budget.is_some() || has_gpu { 1 } else { 2 };
         Ok((workers, (threads_per_core * cores / workers).clamp(1, cores)))
     }
 }

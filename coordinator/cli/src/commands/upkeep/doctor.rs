@@ -1,6 +1,7 @@
 //! `imgcalc doctor`: checks this machine, and prints one line for each finding.
 
 mod answers;
+mod search;
 
 use crate::run::gpus::{Trial, trial_command};
 use crate::show::output::Exit;
@@ -83,7 +84,8 @@ pub(crate) async fn run(arguments: Args, target: anyhow::Result<Target>) -> anyh
     if let Ok(driver) = std::fs::read_to_string("/proc/driver/nvidia/version") {
         report.add("driver", Ok(driver.lines().next().unwrap_or_default().into()));
     }
-    let gpu = devices(&mut report, &arguments.device).await;
+    let (gpu, gpus) = devices(&mut report, &arguments.device).await;
+    let gpus = if report.has_failed { 0 } else { gpus };
     match arguments.base {
         Some(url) => report.add(
             "base",
@@ -102,18 +104,19 @@ pub(crate) async fn run(arguments: Args, target: anyhow::Result<Target>) -> anyh
     }
     let devices = host(&mut report, gpu).await;
     answers::check(&mut report, &devices).await;
+    search::check(&mut report, if devices.is_empty() { 0 } else { gpus }).await;
     note!("To report a bug, attach these lines. They name machines and buckets, but no secrets.");
     ensure!(!report.has_failed, Exit(1));
     Ok(())
 }
 
-/// Adds the findings of the worker program, and returns the position of the GPU on which to try the host.
-async fn devices(report: &mut Report, device: &str) -> Option<usize> {
+/// Adds the findings of the worker program, and returns the position of the GPU on which to try the host, and the number of GPUs.
+async fn devices(report: &mut Report, device: &str) -> (Option<usize>, usize) {
     let program = match imgcalc_cluster::find_program() {
         Ok(program) => program,
         Err(error) => {
             report.skip("worker", &error.to_string());
-            return None;
+            return (None, 0);
         }
     };
     let findings = limited(WORKER_LIMIT, async {
@@ -133,10 +136,10 @@ async fn devices(report: &mut Report, device: &str) -> Option<usize> {
         Ok(serde_json::from_slice::<Vec<Trial>>(&printed)?)
     });
     match trials.await {
-        Ok(trials) => models_on_gpus(report, &trials),
+        Ok(trials) => (models_on_gpus(report, &trials), trials.len()),
         Err(error) => {
             report.add("models on GPUs", Err(error));
-            None
+            (None, 0)
         }
     }
 }

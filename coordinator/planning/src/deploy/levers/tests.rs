@@ -43,7 +43,7 @@ fn delivered(
         json!({"package": package, "net": {"name": "resnet18"}, "storage": "1x1-b8-k4-q20", "weights": []});
     let order = serde_json::from_value(json!({
         "base": "", "precisions": ["float32", "int8"], "images": images, "validation": images, "reference": "jpeg-75",
-        "nets": [net, net],
+        "nets": [net, net], "serving": {"device": "cpu", "cores": 1, "batch": 32},
     }));
     let measured = |wrong, cost| Measured {
         file: "".into(),
@@ -54,6 +54,7 @@ fn delivered(
         cost,
     };
     let delivery = Delivery {
+        serving: imgcalc_shared::serving::Serving::one_core(32),
         packages: vec![
             vec![
                 measured(60, cost(600.0, 100.0)),

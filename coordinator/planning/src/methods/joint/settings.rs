@@ -1,6 +1,7 @@
 //! The settings of a joint search, which joins the searches over formats, nets and hyper-parameters under one budget.
 
 use crate::time_budget::TimeBudget;
+use imgcalc_shared::serving::ServingDevice;
 use serde::{Deserialize, Serialize};
 
 /// `[search.joint]`. The build's other searches give its spaces and its upper limits.
@@ -19,6 +20,15 @@ pub struct JointSearch {
     /// The most bytes for an image in that format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<f64>,
+    /// The device on which a tournament's `time` must hold. `None` stands for that of the workers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub serve_on: Option<ServingDevice>,
+    /// The cores that serve with it. `None` stands for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub serve_cores: Option<u16>,
+    /// Whether a tournament on GPUs keeps the spec's batch size and precision, instead of large batches in 16 bits.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_batches: bool,
 }
 
 impl Default for JointSearch {
@@ -29,6 +39,9 @@ impl Default for JointSearch {
             learning_rate: 0.005,
             lose: None,
             bytes: None,
+            serve_on: None,
+            serve_cores: None,
+            keep_batches: false,
         }
     }
 }

@@ -8,6 +8,7 @@ use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::net::side_min;
 use imgcalc_shared::profile::class_has_gpu;
+use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::training::{Hyper, Net};
 
 /// The sides of the pictures, in sixteenths of the images'.
@@ -92,11 +93,16 @@ pub(crate) fn tables(net: &Net, time: Option<TimeBudget>, epochs: u32, dataset: 
     )
 }
 
+pub(crate) fn cpu_batch(size: Size) -> u32 {
+    let [least, most] = CPU_BATCHES;
+    (CPU_BATCH_PIXELS / size.height.saturating_mul(size.width).max(1)).clamp(least, most)
+}
+
 /// The default number of images in a timed batch, if it differs from that of other builds.
 pub(crate) fn profile_batch(spec: &Spec, hardware: &str, size: Size) -> Option<u32> {
-    let [least, most] = CPU_BATCHES;
-    let images = (CPU_BATCH_PIXELS / size.height.saturating_mul(size.width).max(1)).clamp(least, most);
-    (spec.search.joint.is_some() && !class_has_gpu(hardware)).then_some(images)
+    let serves_on_cpu = spec.search.joint?.serve_on == Some(ServingDevice::Cpu) || !class_has_gpu(hardware);
+    // Each core needs an image to decode.
+    serves_on_cpu.then_some(cpu_batch(size).max(spec.search.joint?.serve_cores.unwrap_or(1).into()))
 }
 
 pub(crate) fn check(spec: &Spec) -> Result<(), FieldError> {
@@ -117,6 +123,9 @@ pub(crate) fn check(spec: &Spec) -> Result<(), FieldError> {
     }
     if let Some(bytes) = joint.bytes {
         within("search.joint.bytes", bytes, 1.0..=1e9)?;
+    }
+    if let Some(cores) = joint.serve_cores {
+        within("search.joint.serve_cores", cores, 1..=Serving::CORES_MAX)?;
     }
     let has_chain = !matches!(spec.method, Method::Design | Method::Sensitivity);
     let allowed = "a joint search compares formats by the chain or the embedding; leave this field out";

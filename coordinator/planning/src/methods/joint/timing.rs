@@ -303,10 +303,12 @@ pub(in crate::methods) fn inference(
         storages: std::iter::once(Storage::Files(files)).chain(formats).collect(),
         net: net.clone(),
         representation: build.scratch.representation,
-        batch: build.batch,
+        batch: build.timed_batch(),
         hardware: class.into(),
         reference_net: Some(net.clone()),
         on_source: false,
+        serving: build.serving(),
+        is_net_only: false,
     })
 }
 

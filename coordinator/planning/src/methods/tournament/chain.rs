@@ -36,6 +36,8 @@ const LOSE: f64 = 1.0 / 300.0;
 /// A line ends after so many links, or before the chain has taken this share of the budget.
 const LINKS_MAX: usize = 5;
 const SHARE_MAX: f64 = 0.195;
+/// The lines that run side by side if the budget pays only for JPEG files.
+const LINES_USUAL: usize = 2;
 /// A link has this share of the winner's learning rate.
 const RATE_SHARE: f64 = 0.12;
 /// That of the formats, in percent.
@@ -112,8 +114,12 @@ impl<'a> TournamentPlanner<'_, 'a> {
 
     /// What the budget pays for, with its seconds.
     fn chain_effort(&self, entrant: usize) -> Option<(Effort, f64)> {
-        self.chain_prices(entrant)
-            .effort(self.purse.granted(), self.purse.left() - self.seconds_for_tests())
+        let factor = self.purse.idle_factor(self.workers().min(LINES_USUAL));
+        let left = self.purse.left() - self.seconds_for_tests();
+        let (effort, seconds) = self
+            .chain_prices(entrant)
+            .effort(self.purse.granted() / factor, left / factor)?;
+        Some((effort, factor * seconds))
     }
 
     pub(super) fn seconds_for_chain(&self, entrant: usize) -> f64 {
@@ -360,6 +366,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
             images_max: setting.effort.images,
             rate_shares: [RATE_SHARE, 0.0],
             validation_images: 0,
+            gpus: 1,
         };
         let task = self.piece(entrant, piece, self.mirroring.unwrap_or_default());
         let mut task = on_input(self.draft.build, &task, storage.input());
@@ -398,7 +405,8 @@ impl<'a> TournamentPlanner<'_, 'a> {
                 .iter()
                 .map(|followed| prices.link(followed.line.at(0).input().codec(), setting.effort.images));
             let spare = self.purse.left() - left_at_end.max(self.seconds_for_tests());
-            let rounds_left = (spare / seconds.sum::<f64>()).min((LINKS_MAX - round) as f64);
+            let seconds = seconds.sum::<f64>() * self.purse.idle_factor(lines.len());
+            let rounds_left = (spare / seconds).min((LINKS_MAX - round) as f64);
             if round > 0 && rounds_left < 1.0 {
                 break;
             }

@@ -9,6 +9,9 @@ use imgcalc_shared::training::Tuning;
 
 /// The seconds to start a training and to store its weights.
 const TASK_SECONDS: f64 = 0.4;
+/// What several GPUs take to join for a training, in seconds, and the share of its speed that each is expected to keep.
+const TEAM_START_SECONDS: f64 = 5.0;
+const TEAM_EFFICIENCY: f64 = 0.85;
 /// Until it is measured, a step counts as this many forward passes.
 const FORWARD_PASSES_IN_STEP: f64 = 3.0;
 /// A smaller loss of validation accuracy may be chance.
@@ -21,8 +24,12 @@ pub(super) struct Entrant {
     pub(super) format: Format,
     pub(super) time_us: f64,
     pub(super) pace: Pace,
+    /// Whether [`Pace::step`] has been measured.
+    pub(super) has_steps: bool,
     /// [`Pace::forward`] after its first training.
     pub(super) first_forward: Option<f64>,
+    /// What a step was expected to take for each image, before it had taken any.
+    pub(super) guessed_step: f64,
     /// Its last training in the contest, and its last piece of the winner's training.
     pub(super) clean: Lineage,
     pub(super) last: Option<Lineage>,
@@ -55,6 +62,8 @@ pub(super) enum Role {
     Final,
     /// A link of the chain.
     Link,
+    /// A few steps that only show how fast it trains.
+    Pace,
 }
 
 /// A training that has succeeded.
@@ -72,6 +81,16 @@ pub(super) struct Pace {
     pub(super) read: f64,
     pub(super) forward: f64,
     pub(super) step: f64,
+    /// `None` on a CPU.
+    pub(super) gpu: Option<GpuPace>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct GpuPace {
+    /// The seconds that a task takes beside its images, mostly for cuDNN's search for algorithms.
+    pub(super) start: f64,
+    /// What a worker is expected to take to decode an image. Each of several GPUs gets all images, so that limits them together.
+    pub(super) feeding: f64,
 }
 
 impl Lineage {
@@ -114,12 +133,28 @@ impl Pace {
             read,
             forward,
             step: FORWARD_PASSES_IN_STEP * forward,
+            gpu: None,
+        }
+    }
+
+    /// On so many GPUs, by the clock.
+    pub(super) fn on(self, gpus: u16) -> Pace {
+        let Some(gpu) = self.gpu.filter(|_| gpus > 1) else {
+            return self;
+        };
+        Pace {
+            step: gpu.feeding.max(self.step / (TEAM_EFFICIENCY * f64::from(gpus))),
+            gpu: Some(GpuPace {
+                start: gpu.start + TEAM_START_SECONDS,
+                ..gpu
+            }),
+            ..self
         }
     }
 
     /// Of a task that only runs the net.
     pub(super) fn running(self, images: u32) -> f64 {
-        TASK_SECONDS + f64::from(images) * (self.read + self.forward)
+        self.gpu.map_or(TASK_SECONDS, |gpu| gpu.start) + f64::from(images) * (self.read + self.forward)
     }
 
     /// The images that a training can see in this time, if it has so many training and validation images.
@@ -151,12 +186,25 @@ impl Pace {
 
     /// Corrects it by what a task has taken. After several attempts, only the speed of the last one's steps is known.
     fn learn(&mut self, task: &TrainTask, trained: &Trained, took: Option<&MachineTime>) {
+        if let Some(took) = took.filter(|took| took.lent_ms > 0) {
+            let gpus = took.device_ms() as f64 / (took.device_ms() - took.lent_ms).max(1) as f64;
+            let step = trained.image_seconds.map(|step| step * gpus * TEAM_EFFICIENCY);
+            self.step = step.map_or(self.step, |step| step / step_share_of(task));
+            return;
+        }
         let seconds = took
             .filter(|took| took.spans.len() == 1)
             .map(|took| took.device_ms() as f64 / 1e3);
         let scaled = |pace: &mut Pace, real: f64, expected: f64| {
             // Short tasks say little, so both sides keep the fixed time that they have anyway.
-            let factor = real.max(TASK_SECONDS) / expected;
+            let mut factor = real.max(TASK_SECONDS) / expected;
+            if let Some(GpuPace { start, .. }) = &mut pace.gpu {
+                // The start and the images each explain the error as far as they are large.
+                let of_images = (expected - *start).max(f64::MIN_POSITIVE);
+                let share = of_images.powi(2) / (of_images.powi(2) + start.powi(2));
+                *start = (*start + (1.0 - share) * (real - expected)).max(TASK_SECONDS);
+                factor = (1.0 + share * (real - expected) / of_images).max(0.1);
+            }
             pace.read *= factor;
             pace.forward *= factor;
             factor
@@ -183,7 +231,9 @@ impl Entrant {
             format,
             time_us,
             pace,
+            has_steps: false,
             first_forward: None,
+            guessed_step: pace.step,
             last: None,
             too_slow_on: Vec::new(),
             rate_share: 1.0,
@@ -202,7 +252,10 @@ impl Entrant {
             read: area * self.pace.read,
             forward: area * self.pace.forward,
             step: area * self.pace.step,
+            ..self.pace
         };
+        self.guessed_step *= area;
+        self.has_steps = false;
         self.first_forward = None;
     }
 
@@ -233,6 +286,10 @@ impl Entrant {
             return;
         }
         self.pace.learn(task, trained, took);
+        self.has_steps |= trained.image_seconds.is_some();
+        if training.role == Role::Pace {
+            return;
+        }
         self.first_forward.get_or_insert(self.pace.forward);
         let images = if is_head { 0 } else { task.images_seen() };
         self.images_seen += images;

@@ -47,14 +47,13 @@ const SMALLER_SIDE_SHARE: f64 = 0.7;
 /// The share of the losers' time for the other heads and for their timings, and their least share of all that is left.
 const HEADS_SHARE: f64 = 0.33;
 const HEADS_SHARE_MIN: f64 = 0.05;
-/// What timing a net takes, in seconds.
-const TIMING_SECONDS: f64 = 1.2;
 /// The images for a head: the fewest for comparing nets, and the most. Both rise for many classes.
 const HEAD_IMAGES: [u32; 2] = [600, 3_000];
 const HEAD_CLASS_IMAGES: [u32; 2] = [8, 20];
 /// A head with this share of the others' images can be compared with them.
 const EQUAL_IMAGES_SHARE: f64 = 0.8;
-/// Nets from random weights fill a field that has fewer pretrained ones. If the budget is ample, so many enter anyway.
+/// Nets from random weights fill a field that has fewer pretrained ones. If the budget is ample, so many enter anyway, and a pool
+/// gets one for each worker, up to twice as many.
 const PRETRAINED_MIN: usize = 3;
 const UNTRAINED_MAX: usize = 4;
 /// They aim at this share of the time limit, and at a training on this many images.
@@ -233,14 +232,16 @@ impl TournamentPlanner<'_, '_> {
         let paces = hopeful
             .iter()
             .map(|(variant, _)| self.timings.likely_pace(build, variant).unwrap_or(first_pace));
+        let untrained_max = self.workers().clamp(UNTRAINED_MAX, 2 * UNTRAINED_MAX);
         let mut left = seconds;
         let pay = |pace: &Pace| {
-            left -= TIMING_SECONDS + pace.running(least + self.validation_images);
+            left -= self.timings.net_seconds() + pace.running(least + self.validation_images);
             left >= 0.0
         };
         let paid = paces
-            .chain([first_pace; UNTRAINED_MAX + 1])
+            .chain(std::iter::repeat_n(first_pace, untrained_max + 1))
             .take_while(pay)
+            .take(self.affordable_nets().saturating_sub(1))
             .count();
         // The detail that decides may survive only in the largest pictures.
         let entered = self.entrants.iter().map(|own| self.side_of(own.format));
@@ -264,7 +265,7 @@ impl TournamentPlanner<'_, '_> {
             .filter(|own| own.variant.is_pretrained())
             .count();
         if is_ample || pretrained < PRETRAINED_MIN.min(paid + 1) {
-            self.enter_untrained(paid.saturating_sub(chosen.len()).clamp(1, UNTRAINED_MAX))?;
+            self.enter_untrained(paid.saturating_sub(chosen.len()).clamp(1, untrained_max))?;
         }
 
         self.fit_heads(seconds)?;
@@ -284,7 +285,7 @@ impl TournamentPlanner<'_, '_> {
         let affordable = |places: &[usize]| {
             let paces = || places.iter().map(|&at| self.entrants[at].pace);
             let fixed: f64 = paces()
-                .map(|pace| TIMING_SECONDS + pace.running(self.validation_images))
+                .map(|pace| self.timings.net_seconds() + pace.running(self.validation_images))
                 .sum();
             let each: f64 = paces().map(|pace| pace.read + pace.forward).sum();
             (((seconds - fixed) / each) as u32).clamp(least, most)

@@ -21,6 +21,8 @@ const ERRORS: f64 = 2.0;
 /// one ends with the budget. A training is divided only if it lasts this many times what a piece costs to start.
 const PIECES: [f64; 3] = [0.5, 0.35, 0.15];
 const DIVIDED_FROM: f64 = 15.0;
+/// On several GPUs, a short first piece shows what they gain.
+const TEAM_PIECES: [f64; 4] = [0.05, 0.5, 0.3, 0.15];
 /// After a delay, a piece keeps this share of its planned time, at the cost of the chain. Without it, the rate would not reach zero.
 const LEAST_SHARE: f64 = 0.6;
 /// One that is not divided has no later piece to absorb a delay, so it plans only this share of its time.
@@ -148,12 +150,20 @@ impl TournamentPlanner<'_, '_> {
         let entrant = &self.entrants[at];
         let images = self.images_max() - entrant.furthest().images_seen as f64;
         let available = build.images.train + joined;
-        let start_seconds =
-            entrant.pace.running(self.validation_images) + f64::from(available) * entrant.pace.read;
         let seconds = self.seconds_for_winner(at);
-        let whole_seconds = start_seconds + images * entrant.pace.step;
+        let gpus = self.team_for(entrant, seconds.min(images * entrant.pace.step));
+        let idle_factor = self.purse.idle_factor(gpus.into());
+        let paid_workers = idle_factor * f64::from(gpus);
+        let pace = entrant.pace.on(gpus);
+        let start_seconds =
+            paid_workers * (pace.running(self.validation_images) + f64::from(available) * pace.read);
+        let whole_seconds = start_seconds + paid_workers * images * pace.step;
         let is_divided = whole_seconds > seconds / 2.0 && seconds > DIVIDED_FROM * start_seconds;
-        let pieces = if is_divided { &PIECES[..] } else { &[1.0] };
+        let pieces = match gpus {
+            _ if !is_divided => &[1.0][..],
+            1 => &PIECES,
+            _ => &TEAM_PIECES,
+        };
         let peak = if entrant.last.is_some() {
             FURTHER_RATE_SHARE
         } else {
@@ -168,11 +178,12 @@ impl TournamentPlanner<'_, '_> {
             let least = (LEAST_SHARE * share * seconds).min(before_tests / 2.0);
             let piece = Piece {
                 from: entrant.furthest(),
-                seconds: (self.seconds_for_winner(at) * share / ahead).max(least)
+                seconds: (self.seconds_for_winner(at) * share / ahead).max(least) / idle_factor
                     * if is_divided { 1.0 } else { UNDIVIDED_SHARE },
                 images_max: images * share,
                 rate_shares: [peak * ahead, peak * after],
                 validation_images: joined,
+                gpus,
             };
             let mut task = self.piece(entrant, piece, self.mirroring.unwrap_or_default());
             // Otherwise each piece would begin with the same ones, and the validation images would tilt the mixture.

@@ -54,6 +54,9 @@ pub struct Standing {
     /// The worker seconds of all its trainings, and the images that those have seen.
     pub seconds: f64,
     pub images_seen: u64,
+    /// How fast one worker trains it, by its latest steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images_per_second: Option<f64>,
 }
 
 impl Findings {

@@ -52,7 +52,8 @@ impl TournamentPlanner<'_, '_> {
         }
         let why = match self.joint.time {
             Some(time) if self.entrants.is_empty() && self.timings.fastest_us.is_finite() => format!(
-                "nothing is within the time of {}: the fastest net and format take {:.1} µs. Allow more time with --time",
+                "nothing is within the time of {}: the fastest net and format take {:.1} µs. Give a longer --time; or, if \
+                 other work has disturbed the machine, run `imgcalc profile measure` to time them again",
                 time.with_us(self.timings.limit_us),
                 self.timings.fastest_us
             ),
@@ -66,7 +67,7 @@ impl TournamentPlanner<'_, '_> {
 
     fn train_first(&mut self, at: usize) -> Result<(), Halt> {
         let entrant = &self.entrants[at];
-        let granted = self.purse.granted();
+        let granted = self.purse.granted() / self.purse.idle_factor(1);
         let [head_seconds, headless_seconds] = SHARES.map(|share| share * granted);
         let task = if entrant.variant.has_head() {
             let each = entrant.pace.read + entrant.pace.forward;
@@ -74,20 +75,26 @@ impl TournamentPlanner<'_, '_> {
             let [least, most] = self.head_images();
             self.head(entrant, affordable.clamp(least / 2, most))
         } else {
-            self.rung(entrant, headless_seconds, EPOCHS_SHARE * self.images_max())
+            self.measure_paces(&[at])?;
+            self.rung(
+                &self.entrants[at],
+                headless_seconds,
+                EPOCHS_SHARE * self.images_max(),
+            )
         };
         self.train(vec![(at, task)]);
         self.end_round()?;
 
         let entrant = &self.entrants[at];
         if entrant.head_accuracy.is_some() && self.pays_for_tuning(entrant) {
-            self.train(vec![(at, self.first_tuning(entrant))]);
+            self.measure_paces(&[at])?;
+            self.train(vec![(at, self.first_tuning(&self.entrants[at]))]);
         }
         self.end_round()
     }
 
     fn first_tuning(&self, entrant: &Entrant) -> TrainTask {
-        let seconds = self.tuning_end() - self.purse.spent();
+        let seconds = self.tuning_end() - self.purse.spent() / self.purse.idle_factor(1);
         let least_seconds = self.least_tuning_seconds(entrant);
         let images_max = EPOCHS_SHARE * self.images_max();
         let gentle = self.rung(entrant, (GENTLE_SHARE * seconds).max(least_seconds), images_max);
@@ -99,7 +106,7 @@ impl TournamentPlanner<'_, '_> {
     }
 
     fn tuning_end(&self) -> f64 {
-        END_SECONDS.min(END_SHARE * self.purse.granted())
+        END_SECONDS.min(END_SHARE * self.purse.granted() / self.purse.idle_factor(1))
     }
 
     fn least_tuning_seconds(&self, entrant: &Entrant) -> f64 {

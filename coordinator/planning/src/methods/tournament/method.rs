@@ -1,5 +1,6 @@
 //! The tournament as a method.
 
+use super::gpu::has_gpu;
 use super::settings::Tournament;
 use crate::budget::CutScope;
 use crate::build::{Amendment, Build};
@@ -7,6 +8,7 @@ use crate::confirm::Confirm;
 use crate::confirm::result::{Confirmation, Contender, Winner};
 use crate::methods::joint::FinalTest;
 use crate::methods::joint::method::refuse_without_budget;
+use crate::methods::joint::spec::cpu_batch;
 use crate::plan::confirm::Confirming;
 use crate::plan::draft::Draft;
 use crate::plan::forecast::unplanned::{SecondsAhead, Unplanned};
@@ -18,6 +20,7 @@ use crate::plan::{Prices, profile};
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{Family, Format};
 use imgcalc_shared::release::Release;
+use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::task::TrainTask;
 use imgcalc_shared::training::Tuning;
 
@@ -68,13 +71,29 @@ impl Method for Tournament {
         }
     }
 
-    fn facts(&self, _build: &Build) -> MethodFacts {
+    fn facts(&self, build: &Build) -> MethodFacts {
+        let own_device = if has_gpu(build) {
+            ServingDevice::Cuda
+        } else {
+            ServingDevice::Cpu
+        };
         MethodFacts {
             release: Release::V0_6,
             has_baselines: false,
             divides_budget: true,
             keeps_answer: true,
             times_nets: true,
+            serving: build.joint.map(|joint| Serving {
+                device: joint.serve_on.unwrap_or(own_device),
+                cores: joint.serve_cores.unwrap_or(1),
+                batch: build.batch.min(Serving::BATCH_MAX),
+            }),
+            // No limit is judged by the profile, so a CPU need not spend long on it.
+            profiled_batch_max: if has_gpu(build) {
+                Serving::BATCH_MAX
+            } else {
+                cpu_batch(build.size)
+            },
             shares_columns: false,
             choices: "the test on unseen images",
             ..MethodFacts::USUAL

@@ -16,13 +16,17 @@ mod field;
 mod finals;
 pub mod findings;
 mod first_answer;
+mod gpu;
 pub(crate) mod method;
+mod pool;
 mod purse;
 mod recipe;
 mod report;
 mod rounds;
 mod rungs;
 pub mod settings;
+#[doc(hidden)]
+pub mod simulation;
 mod sizing;
 mod test;
 #[doc(hidden)]
@@ -37,6 +41,7 @@ use crate::plan::pending::Pending;
 use crate::search::JointSearch;
 use chain::Chain;
 use entrant::{Entrant, Training};
+use imgcalc_shared::format::Format;
 use imgcalc_shared::task::TaskId;
 use imgcalc_shared::training::Augment;
 use purse::Purse;
@@ -72,6 +77,8 @@ struct TournamentPlanner<'d, 'a> {
     chain: Option<Chain>,
     /// The trainings for ordinary files that have been tested.
     tested_rivals: Vec<TaskId>,
+    /// The formats whose columns all workers have made together, each with its number of training images.
+    shared_columns: Vec<(Format, u32)>,
     /// What it expects to spend from the start of the present round.
     seconds_ahead: f64,
 }
@@ -99,6 +106,7 @@ fn plan<'a>(draft: &mut Draft<'a>, tournament: &'a Tournament, joint: JointSearc
         choosing_images: None,
         chain: None,
         tested_rivals: Vec::new(),
+        shared_columns: Vec::new(),
     };
     let halt = planner.run().err();
     planner.report(halt == Some(Halt::Waits));

@@ -6,6 +6,7 @@
 use crate::budget::Grant;
 use crate::build::{Build, BuildId};
 use crate::plan::draft::Draft;
+use crate::search::Spent;
 
 /// The share of a budget that is planned. The rest is for wrong estimates.
 const PLANNED_SHARE: f64 = 0.98;
@@ -16,8 +17,16 @@ pub(super) struct Purse {
     grants: Vec<Grant>,
     /// The place of the one in force.
     current: usize,
-    /// The order and the worker seconds of each task that has ended so far.
-    spent: Vec<(u64, f64)>,
+    /// One for each task that has ended so far.
+    spent: Vec<Expense>,
+    /// See [`super::settings::Node::billed_workers`].
+    billed_workers: u16,
+}
+
+struct Expense {
+    order: u64,
+    seconds: f64,
+    is_timing: bool,
 }
 
 impl Purse {
@@ -29,19 +38,40 @@ impl Purse {
             grants,
             current: 0,
             spent: Vec::new(),
+            billed_workers: build.tournament.as_ref().map_or(1, |own| own.node.billed_workers),
         })
+    }
+
+    /// What a second of work takes from the budget while so many workers are busy. Money also pays for the idle ones of their machine.
+    pub(super) fn idle_factor(&self, busy: usize) -> f64 {
+        if !self.grants[self.current].limit.is_money() {
+            return 1.0;
+        }
+        (f64::from(self.billed_workers) / busy.max(1) as f64).max(1.0)
     }
 
     /// Counts the tasks that were planned since the last call. All must have ended.
     pub(super) fn count(&mut self, draft: &Draft) {
-        for planned in &draft.tasks()[self.spent.len()..] {
+        let first = self.spent.len();
+        let mut round = Spent::default();
+        for planned in &draft.tasks()[first..] {
             let ended = draft.results.ended(&planned.id);
             let took = ended.and_then(|ended| ended.took_for(&self.build));
-            let order = ended.map_or(0, |ended| ended.order);
-            self.spent
-                .push((order, took.map_or(0.0, |took| took.device_ms() as f64 / 1e3)));
+            took.into_iter().for_each(|took| round.add(took));
+            self.spent.push(Expense {
+                order: ended.map_or(0, |ended| ended.order),
+                seconds: took.map_or(0.0, |took| took.device_ms() as f64 / 1e3),
+                is_timing: planned.task.is_profile(),
+            });
         }
-        let now = self.spent.iter().map(|(order, _)| *order).max().unwrap_or(0);
+        let worked: f64 = self.spent[first..].iter().map(|expense| expense.seconds).sum();
+        let billed = self.idle_factor(1) * round.wall_seconds();
+        if billed > worked && self.idle_factor(1) > 1.0 {
+            self.spent[first..]
+                .iter_mut()
+                .for_each(|expense| expense.seconds *= billed / worked);
+        }
+        let now = self.spent.iter().map(|expense| expense.order).max().unwrap_or(0);
         let known = self.grants.iter().rposition(|grant| grant.after < now);
         self.current = self.current.max(known.unwrap_or(0));
     }
@@ -53,9 +83,18 @@ impl Purse {
 
     /// The worker seconds since the grant in force was made.
     pub(super) fn spent(&self) -> f64 {
+        self.expenses().map(|expense| expense.seconds).sum()
+    }
+
+    /// The part of those that timings have taken.
+    pub(super) fn timed(&self) -> f64 {
+        let timings = self.expenses().filter(|expense| expense.is_timing);
+        timings.map(|expense| expense.seconds).sum()
+    }
+
+    fn expenses(&self) -> impl Iterator<Item = &Expense> {
         let after = self.grants[self.current].after;
-        let since = self.spent.iter().filter(|(order, _)| *order > after);
-        since.map(|(_, seconds)| seconds).sum()
+        self.spent.iter().filter(move |expense| expense.order > after)
     }
 
     /// The worker seconds that may still be planned.

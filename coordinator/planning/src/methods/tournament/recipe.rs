@@ -3,10 +3,10 @@
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Lineage, Pace};
 use super::field::{Origin, Variant};
+use super::gpu::{has_gpu, rate_factor};
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{Input, TrainTask};
-use imgcalc_shared::training::{Augment, Hyper, Net, Optimizer, Tuning, TuningSteps};
+use imgcalc_shared::training::{Augment, Hyper, Net, Optimizer, Precision, Tuning, TuningSteps};
 
 /// AdamW's peak learning rates. A gentle training has one for whole nets, and one for truncated nets, which have more to learn.
 const GENTLE_RATES: [f64; 2] = [2e-4, 4e-4];
@@ -75,10 +75,12 @@ pub(super) fn step_share(frozen: f64) -> f64 {
 #[derive(Clone, Copy)]
 pub(super) struct Piece {
     pub(super) from: Lineage,
+    /// Of all its GPUs together.
     pub(super) seconds: f64,
     pub(super) images_max: f64,
     pub(super) rate_shares: [f64; 2],
     pub(super) validation_images: u32,
+    pub(super) gpus: u16,
 }
 
 impl TournamentPlanner<'_, '_> {
@@ -131,21 +133,31 @@ impl TournamentPlanner<'_, '_> {
 
     /// A whole training, whose rate falls to 0. It never sees a mirrored image, so that the winner can be tested for those.
     pub(super) fn rung(&self, entrant: &Entrant, seconds: f64, images_max: f64) -> TrainTask {
+        self.rung_on(entrant, 1, seconds, images_max)
+    }
+
+    pub(super) fn rung_on(&self, entrant: &Entrant, gpus: u16, seconds: f64, images_max: f64) -> TrainTask {
         let piece = Piece {
             from: entrant.clean,
             seconds,
             images_max,
             rate_shares: [1.0, 0.0],
             validation_images: 0,
+            gpus,
         };
         self.piece(entrant, piece, Augment::default())
     }
 
+    /// Of a training on one worker.
     pub(super) fn batch(&self, entrant: &Entrant) -> u32 {
         let build = self.draft.build;
+        let of_spec = build.hyper(false, self.draft.findings.batch).batch_size;
+        if self.has_gpu_recipe() {
+            return self.gpu_batch(entrant, of_spec).max(2);
+        }
         let is_large = build.shape(entrant.format).values() >= LARGE_PICTURE_VALUES;
-        let halves = entrant.variant.has_head() && is_large && !class_has_gpu(&build.hardware);
-        (build.hyper(false, self.draft.findings.batch).batch_size >> u32::from(halves)).max(2)
+        let halves = entrant.variant.has_head() && is_large && !has_gpu(build);
+        (of_spec >> u32::from(halves)).max(2)
     }
 
     /// `mirroring` has the flips and turns.
@@ -153,14 +165,22 @@ impl TournamentPlanner<'_, '_> {
         let build = self.draft.build;
         let variant = &entrant.variant;
         let frozen = entrant.style.frozen();
-        let batch = self.batch(entrant);
         let available = build.images.train + piece.validation_images;
         let pace = Pace {
             step: step_share(frozen) * entrant.pace.step,
             ..entrant.pace
         };
-        let images = pace.images_within(piece.seconds, available, self.validation_images);
-        let steps = ((images.min(piece.images_max) / f64::from(batch.min(available))) as u32).max(STEPS_MIN);
+        let images = pace
+            .on(piece.gpus)
+            .images_within(
+                piece.seconds / f64::from(piece.gpus),
+                available,
+                self.validation_images,
+            )
+            .min(piece.images_max);
+        let [first_share, last_share] = piece.rate_shares;
+        let batch = self.team_batch(entrant, piece.gpus, images / (first_share - last_share));
+        let steps = ((images / f64::from(batch.min(available))) as u32).max(STEPS_MIN);
         let tuning = Tuning::Steps(TuningSteps {
             steps,
             warmup_steps: ((WARMUP_SHARE * f64::from(steps)).ceil() as u32).min(WARMUP_STEPS_MAX),
@@ -168,10 +188,11 @@ impl TournamentPlanner<'_, '_> {
             frozen,
             keeps_statistics: entrant.style != Style::Thorough,
             validation_images: piece.validation_images,
+            borrowed_gpus: piece.gpus - 1,
         });
         let mut task = self.tuning(entrant, piece.from, tuning, steps.saturating_mul(batch));
         let hyper = &mut task.hyper;
-        hyper.batch_size = batch;
+        let usual_batch = std::mem::replace(&mut hyper.batch_size, batch);
         // Another order of the images.
         hyper.seed = hyper.seed.wrapping_add(piece.from.images_seen);
         hyper.augment = self.augment(entrant, mirroring);
@@ -182,8 +203,7 @@ impl TournamentPlanner<'_, '_> {
             let rate = match entrant.style {
                 _ if !variant.is_pretrained() => self.joint.learning_rate,
                 Style::Gentle => {
-                    let [first, last] = piece.rate_shares;
-                    let whole_steps = f64::from(steps) / (first - last);
+                    let whole_steps = f64::from(steps) / (first_share - last_share);
                     GENTLE_RATES[usize::from(variant.is_truncated())]
                         * (whole_steps / FULL_RATE_STEPS).sqrt().min(1.0)
                 }
@@ -199,6 +219,11 @@ impl TournamentPlanner<'_, '_> {
             hyper.weight_decay = WEIGHT_DECAY;
         }
         hyper.learning_rate *= entrant.rate_share;
+        if self.has_gpu_recipe() {
+            hyper.learning_rate *= rate_factor(usual_batch, batch);
+            hyper.precision = Precision::Bf16;
+            hyper.batch_auto = true;
+        }
         task
     }
 

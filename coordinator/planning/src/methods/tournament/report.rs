@@ -3,6 +3,7 @@
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Role, Training};
 use super::findings::{Standing, Standings};
+use super::gpu::has_gpu;
 use super::recipe::Style;
 use crate::build::Build;
 use crate::confirm::recipe::{Recipe, Recipes};
@@ -65,14 +66,14 @@ impl TournamentPlanner<'_, '_> {
 
     /// An ample budget is not spent, because the epochs end the winner's training.
     fn expected_seconds(&self) -> f64 {
-        /// The rungs then add about this share of that training.
-        const RUNGS_SHARE: f64 = 0.8;
+        // The rungs then add about this share of that training.
+        let rungs_share = if has_gpu(self.draft.build) { 5.0 } else { 0.8 };
         let Some((best, _)) = self.best() else {
             return self.seconds_ahead;
         };
         let of_winner = self.images_max() * self.entrants[best.entrant].pace.step;
         self.seconds_ahead.min(
-            (1.0 + RUNGS_SHARE) * of_winner + self.seconds_for_chain(best.entrant) + self.seconds_for_tests(),
+            (1.0 + rungs_share) * of_winner + self.seconds_for_chain(best.entrant) + self.seconds_for_tests(),
         )
     }
 
@@ -105,6 +106,7 @@ impl TournamentPlanner<'_, '_> {
             time_us: self.entrants[best.entrant].time_us,
             time: self.joint.time,
             time_us_max: self.timings.limit_us,
+            serving: build.serving()?,
         })
     }
 
@@ -136,6 +138,7 @@ impl TournamentPlanner<'_, '_> {
             rung_accuracies: own.rung_accuracies.clone(),
             seconds: own.seconds,
             images_seen: own.images_seen,
+            images_per_second: own.has_steps.then(|| 1.0 / own.pace.step),
         };
         Standings {
             entrants: trained.into_iter().map(standing).collect(),

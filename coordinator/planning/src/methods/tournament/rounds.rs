@@ -54,7 +54,8 @@ impl<'a> TournamentPlanner<'_, 'a> {
         Halt::Refused
     }
 
-    /// Plans the columns for some trainings, in the largest of their formats, which serves the others. Fails if they cannot be made.
+    /// Plans the columns for some trainings, in the largest of their formats, which serves the others. Fails if they cannot be made, or not
+    /// yet.
     fn columns_for(&mut self, tasks: &[&TrainTask]) -> Result<Option<TaskId>, ()> {
         let Some(format) = tasks
             .iter()
@@ -73,12 +74,16 @@ impl<'a> TournamentPlanner<'_, 'a> {
             validation: most.validation.max(task.images.validation).max(joined(task)),
             ..task.images
         });
-        let task = Task::Columns(ColumnsTask {
+        let task = ColumnsTask {
             dataset: self.draft.build.dataset,
             formats: vec![format],
             images,
             row_groups: None,
-        });
+        };
+        if !self.share_columns(&task) {
+            return Err(());
+        }
+        let task = Task::Columns(task);
         let what = task.to_string();
         let columns = self.want(None, task, Stage::Columns);
         if !columns.is_abandoned() {
@@ -125,7 +130,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
                 task,
             };
             self.entrants[at].learn(&training, trained, took.map(|(_, took)| took));
-            if training.task.hyper.tuning != Some(Tuning::Mirrors) {
+            if role != Role::Pace && training.task.hyper.tuning != Some(Tuning::Mirrors) {
                 self.trainings.push(training);
             }
         }

@@ -3,6 +3,8 @@
 use super::TournamentPlanner;
 use super::entrant::Entrant;
 use super::field::Origin;
+use super::gpu::has_gpu;
+use super::pool::{Slot, filling};
 use super::recipe::Style;
 use super::rounds::Halt;
 
@@ -13,6 +15,12 @@ const RUNG_STEPS: f64 = 80.0;
 const RUNG_EPOCHS: f64 = 2.0;
 const FIRST_RUNG_MAX: usize = 12;
 const PROMOTED_DIVISOR: usize = 3;
+/// On GPUs, the epochs often end the winner's training long before the budget. What it cannot use pays for up to so many entrants in
+/// the first and in the last rung. The winner keeps this many times its expected time.
+const GPU_RUNGS_MAX: [usize; 2] = [24, 8];
+const WINNER_MARGIN: f64 = 1.3;
+/// Side by side, a fast net uses the time of the others for up to this many times its images.
+const FAST_NET_FACTOR: f64 = 1.5;
 /// An entrant's time grows with this power of the time of its steps. Equal times would favour cheap nets more than the long last
 /// training does, and equal steps would hide their advantage.
 const COST_POWER: f64 = 0.5;
@@ -24,16 +32,28 @@ const THOROUGH_STEP_FACTOR: f64 = 1.5;
 /// Its errors count with this share while it is catching up with a gentle training on the same pictures.
 const THOROUGH_ERROR_SHARE: f64 = 0.67;
 
-/// The number of entrants in each rung.
-fn rung_sizes(first: usize) -> Vec<usize> {
-    let next = |&count: &usize| (count > 2).then(|| count.div_ceil(PROMOTED_DIVISOR).max(2));
+/// The number of entrants in each rung, down to `last`. `fitted` adapts a number, and gets the most that it may return.
+fn rung_sizes(first: usize, last: usize, fitted: impl Fn(usize, usize) -> usize) -> Vec<usize> {
+    let next = |&count: &usize| {
+        (count > last).then(|| fitted(count.div_ceil(PROMOTED_DIVISOR).max(last), count - 1))
+    };
     std::iter::successors(Some(first).filter(|&count| count > 1), next).collect()
 }
 
 impl TournamentPlanner<'_, '_> {
     /// What the entrants that will not win may still take.
     pub(super) fn seconds_for_losers(&self) -> f64 {
-        (self.purse.left() - WINNER_SHARE * self.purse.granted() - self.seconds_for_tests()).max(0.0)
+        let mut for_winner = WINNER_SHARE * self.purse.granted();
+        let slowest = (0..self.entrants.len())
+            .max_by(|&a, &b| self.entrants[a].pace.step.total_cmp(&self.entrants[b].pace.step));
+        if let Some(at) = slowest.filter(|_| has_gpu(self.draft.build)) {
+            let training = WINNER_MARGIN * self.images_max() * self.entrants[at].pace.step;
+            let idle_factor = self
+                .purse
+                .idle_factor(self.team_for(&self.entrants[at], training).into());
+            for_winner = for_winner.min(idle_factor * training + self.seconds_for_chain(at));
+        }
+        (self.purse.left() - for_winner - self.seconds_for_tests()).max(0.0)
     }
 
     pub(super) fn least_rung_seconds(&self, entrant: &Entrant) -> f64 {
@@ -42,17 +62,29 @@ impl TournamentPlanner<'_, '_> {
         entrant.pace.running(self.validation_images) + images * entrant.pace.step
     }
 
-    /// Returns the entrants, the best first.
-    pub(super) fn run_rungs(&mut self, field: Vec<usize>) -> Result<Vec<usize>, Halt> {
+    /// Orders the field so that it begins with the entrants of the first rung, and returns their number too.
+    fn choose_first_rung(&mut self, field: Vec<usize>) -> (Vec<usize>, usize) {
         let build = self.draft.build;
         let least = |&at: &usize| self.least_rung_seconds(&self.entrants[at]);
         let least = field.iter().map(least).sum::<f64>() / field.len() as f64;
         let seconds = self.seconds_for_losers();
-        let is_paid = |&count: &usize| (rung_sizes(count).len() * (count - 1)) as f64 * least <= seconds;
-        let mut count = (3..=FIRST_RUNG_MAX)
-            .rfind(is_paid)
-            .unwrap_or(if seconds > 0.0 { 2 } else { 1 });
+        let rungs = |count: usize| rung_sizes(count, 2, |count, _| count).len();
+        let is_paid = |&count: &usize| (rungs(count) * (count - 1)) as f64 * least <= seconds;
+        let workers = self.workers_in_rung(0);
+        let most = if has_gpu(build) {
+            GPU_RUNGS_MAX[0]
+        } else {
+            FIRST_RUNG_MAX
+        };
+        let paid = (3..=most.max(workers)).rfind(is_paid);
+        let mut count = filling(
+            paid.unwrap_or(if seconds > 0.0 { 2 } else { 1 }),
+            usize::MAX,
+            workers,
+            false,
+        );
         let mut ranked = self.first_rung(field, count);
+        count = filling(count, ranked.len(), workers, false);
         // Without a head, the user's net competes only if it gets a rung.
         let is_users = |&at: &usize| {
             let variant = &self.entrants[at].variant;
@@ -61,30 +93,87 @@ impl TournamentPlanner<'_, '_> {
         if let Some(place) = ranked.iter().position(is_users)
             && (2..=place).contains(&count)
         {
-            ranked[count..=place].rotate_right(1);
-            count += 1;
+            if workers > 1 && count >= workers.max(4) {
+                // One more would need a turn of its own. The last place is that of the largest pictures.
+                ranked.swap(count - 2, place);
+            } else {
+                ranked[count..=place].rotate_right(1);
+                count += 1;
+            }
         }
-        let sizes = rung_sizes(count.min(ranked.len()));
+        (ranked, count)
+    }
+
+    /// The most images that an entrant sees in a rung, of which so many are left with it.
+    fn rung_images_max(&self, rungs_left: usize) -> f64 {
+        let divisions = rungs_left as i32 + i32::from(!has_gpu(self.draft.build));
+        self.images_max() / (PROMOTED_DIVISOR as f64).powi(divisions)
+    }
+
+    /// The size of the last rung after this first one.
+    fn last_rung(&self, first: &[usize]) -> usize {
+        if !has_gpu(self.draft.build) {
+            return 2;
+        }
+        let step = first.iter().map(|&at| self.entrants[at].pace.step).sum::<f64>() / first.len() as f64;
+        let paid = self.seconds_for_losers() / 2.0 / (self.rung_images_max(1) * step);
+        (paid as usize)
+            .min(first.len().div_ceil(PROMOTED_DIVISOR))
+            .clamp(2, GPU_RUNGS_MAX[1])
+    }
+
+    /// Adds the trainings of a rung to the round. Its entrants get these seconds on average.
+    fn want_rung(&mut self, entrants: &[usize], workers: usize, mean_seconds: f64, mut images_max: f64) {
+        let weight = |at: usize| self.entrants[at].pace.step.powf(COST_POWER);
+        let mean_weight = entrants.iter().map(|&at| weight(at)).sum::<f64>() / entrants.len() as f64;
+        let mut slots = Vec::from_iter(entrants.iter().map(|&at| Slot {
+            entrant: at,
+            gpus: 1,
+            seconds: mean_seconds * weight(at) / mean_weight,
+        }));
+        if self.workers() > 1 {
+            for slot in &mut slots {
+                let entrant = &self.entrants[slot.entrant];
+                let whole = entrant
+                    .pace
+                    .seconds(&self.rung(entrant, f64::INFINITY, images_max));
+                slot.seconds = slot.seconds.min(whole);
+            }
+            slots = self.side_by_side(slots, workers);
+            images_max *= FAST_NET_FACTOR;
+        }
+        if workers < self.workers() {
+            self.train_reference_within(slots[0].wall_seconds() * slots.len().div_ceil(workers) as f64);
+        }
+        let task = |slot: &Slot| {
+            let entrant = &self.entrants[slot.entrant];
+            (
+                slot.entrant,
+                self.rung_on(entrant, slot.gpus, slot.seconds, images_max),
+            )
+        };
+        self.train(slots.iter().map(task).collect());
+    }
+
+    /// Returns the entrants, the best first.
+    pub(super) fn run_rungs(&mut self, field: Vec<usize>) -> Result<Vec<usize>, Halt> {
+        let (mut ranked, count) = self.choose_first_rung(field);
+        self.measure_paces(&ranked[..count])?;
+        let fitted = |count, most| filling(count, most, self.workers(), self.node_gpus() > 1);
+        let sizes = rung_sizes(count, self.last_rung(&ranked[..count]), fitted);
         for (rung, &count) in sizes.iter().enumerate() {
             let rungs_left = sizes.len() - rung;
             let mean_seconds = self.seconds_for_losers() / rungs_left as f64 / (count - 1) as f64;
             if mean_seconds <= 0.0 {
                 break;
             }
-            let weight = |at: usize| self.entrants[at].pace.step.powf(COST_POWER);
-            let mean_weight = ranked[..count].iter().map(|&at| weight(at)).sum::<f64>() / count as f64;
-            let images_max = self.images_max() / (PROMOTED_DIVISOR as f64).powi(rungs_left as i32 + 1);
-            let task = |&at: &usize| {
-                (
-                    at,
-                    self.rung(
-                        &self.entrants[at],
-                        mean_seconds * weight(at) / mean_weight,
-                        images_max,
-                    ),
-                )
-            };
-            self.train(ranked[..count].iter().map(task).collect());
+            let workers = self.workers_in_rung(rung);
+            self.want_rung(
+                &ranked[..count],
+                workers,
+                mean_seconds,
+                self.rung_images_max(rungs_left),
+            );
             self.end_round()?;
             ranked[..count].sort_by(|&a, &b| self.prospect(b).total_cmp(&self.prospect(a)));
         }
@@ -206,6 +295,7 @@ impl TournamentPlanner<'_, '_> {
         let mut twin = Entrant {
             style: Style::Thorough,
             seconds: 0.0,
+            has_steps: false,
             ..original.clone()
         };
         twin.pace.step *= THOROUGH_STEP_FACTOR;
@@ -255,7 +345,7 @@ mod tests {
     #[test]
     fn a_third_goes_on_until_two_are_left() {
         assert_eq!(
-            [1, 2, 4, 12].map(rung_sizes),
+            [1, 2, 4, 12].map(|first| rung_sizes(first, 2, |count, _| count)),
             [vec![], vec![2], vec![4, 2], vec![12, 4, 2]]
         );
     }

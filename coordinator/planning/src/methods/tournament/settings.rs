@@ -6,6 +6,7 @@ use crate::search::NetAlgorithm;
 use crate::spec::{Spec, Surroundings};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure};
+use imgcalc_shared::serving::ServingDevice;
 use imgcalc_shared::task::Start;
 use imgcalc_shared::training::{Normalisation, Representation, WholeNet};
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,21 @@ pub struct Tournament {
     pub is_net_pretrained: bool,
     /// The validation images that the winner is trained on, or that its chain is scored on. It leaves out those that stand in for test images.
     pub validation_images: u32,
+    /// The images in a row group of the dataset; 0 if it is not known.
+    #[serde(default)]
+    pub row_group: u32,
+    #[serde(default)]
+    pub node: Node,
+}
+
+/// How the workers of a build are grouped. For both numbers, 0 means 1.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Node {
+    /// The GPUs that the workers of one machine can lend to each other.
+    pub gpus: u16,
+    /// The workers that are billed together.
+    pub billed_workers: u16,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -42,6 +58,16 @@ impl Tournament {
             named: Some(self.named.clone()?),
             ..Tournament::default()
         })
+    }
+}
+
+impl Build {
+    /// The same build, planned for such machines.
+    pub fn on_nodes(mut self, node: Node) -> Build {
+        if let Some(tournament) = &mut self.tournament {
+            tournament.node = node;
+        }
+        self
     }
 }
 
@@ -87,6 +113,35 @@ pub(crate) fn resolve(
             )?;
         }
     }
+    for (field, value) in [
+        (
+            "search.joint.serve_on",
+            joint.serve_on.map(|device| format!("{:?}", device.name())),
+        ),
+        (
+            "search.joint.serve_cores",
+            joint.serve_cores.map(|cores| cores.to_string()),
+        ),
+        (
+            "search.joint.keep_batches",
+            joint.keep_batches.then(|| "true".into()),
+        ),
+    ] {
+        if let Some(value) = value {
+            ensure(
+                is_suited,
+                field,
+                value,
+                format!("only a tournament uses it. {needs}"),
+            )?;
+        }
+    }
+    ensure(
+        joint.serve_on != Some(ServingDevice::Cuda) || !build.hardware.starts_with("cpu-"),
+        "search.joint.serve_on",
+        "\"cuda\"",
+        "the workers have no GPU to time the nets on; search on a machine with one, or serve on \"cpu\"",
+    )?;
     let mut named = spec.search.shelf.clone();
     if let Some(named) = &mut named {
         let allowed = format!("only a tournament has a shelf. {needs}");
@@ -120,6 +175,7 @@ pub(crate) fn resolve(
         } else {
             build.images.validation
         },
+        row_group: surroundings.dataset.source.row_group,
         ..Tournament::default()
     };
     for net in spec.shelf() {

@@ -1,16 +1,17 @@
 //! The largest pictures on which a net keeps the time limit. Nets are timed as in a confirmation, because the profile's times can be
-//! far from those of a package.
+//! far from those of a package. Reading and decoding are timed once, beside the reference, so a candidate needs only its net timed.
 
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Pace};
 use super::field::Variant;
+use super::gpu::{self, has_gpu};
 use super::rounds::Halt;
 use crate::build::Build;
-use crate::methods::joint::timing::{inference, limit_us, shrunk_jpeg};
+use crate::methods::joint::timing::{inference, limit_us};
 use crate::plan::Stage;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::InferenceTime;
-use imgcalc_shared::task::{FinalistTimes, NetRuntime, Outcome, Task};
+use imgcalc_shared::task::{AlternatingTask, FinalistTimes, NetRuntime, Outcome, Storage, Task};
 use imgcalc_shared::training::{InputShape, Net};
 
 /// A size that was not timed must be predicted to take at most this share of the limit.
@@ -23,6 +24,13 @@ const HOPE: f64 = 2.5;
 /// A forward pass in the engine takes about this many times as long as in ONNX Runtime, and gains this power of more threads.
 const ENGINE_FACTOR: f64 = 2.0;
 const THREADS_POWER: f64 = 0.7;
+/// The share of the budget for all timings. The winner's later ones are expected to take this many times the reference's.
+const TIMINGS_SHARE: f64 = 0.1;
+const LATER_TIMINGS: f64 = 6.5;
+/// Whatever they cost, nets are timed so often. Otherwise, a small budget would have no choice.
+const NET_TIMINGS_MIN: usize = 5;
+/// What timing a net takes until that is measured, in seconds.
+const NET_SECONDS: f64 = 1.2;
 
 pub(super) struct Timings {
     /// The finest format of each picture size, the largest first. It has every keep between those of the build's space.
@@ -30,11 +38,19 @@ pub(super) struct Timings {
     pub(super) limit_us: f64,
     pub(super) reference_us: f64,
     pub(super) reference_pace: Pace,
+    /// The factor by which that has been corrected for a slow GPU.
+    pub(super) gpu_slowness: f64,
     /// The least time of anything that was timed.
     pub(super) fastest_us: f64,
     /// The timing from which other nets are predicted: that of the spec's net, or of the first entrant if it is faster for each operation.
     typical: Option<Timing>,
     runtime: NetRuntime,
+    /// The values of the smallest and of the largest format, each with its time for reading and decoding.
+    reads: [(f64, f64); 2],
+    /// What the reference's timing has taken, in seconds.
+    reference_seconds: f64,
+    /// The number of timings of candidates, and their seconds.
+    nets_timed: (usize, f64),
 }
 
 /// The time of a net on one format.
@@ -44,6 +60,8 @@ pub(super) struct Timing {
     operations: f64,
     read_us: f64,
     execute_us: f64,
+    /// The part of that which does not grow with the pictures. On a GPU, launching the kernels can take nearly all of the time.
+    launch_us: f64,
 }
 
 impl Timing {
@@ -54,6 +72,16 @@ impl Timing {
             operations: operations(net, build.shape(format)),
             read_us: time.total_us() - time.execute_us,
             execute_us: time.execute_us,
+            launch_us: 0.0,
+        }
+    }
+
+    /// With the fixed part that follows from a timing of the same net on another format.
+    fn beside(self, other: Timing) -> Timing {
+        let us_per_operation = (self.execute_us - other.execute_us) / (self.operations - other.operations);
+        Timing {
+            launch_us: (self.execute_us - us_per_operation.max(0.0) * self.operations).max(0.0),
+            ..self
         }
     }
 
@@ -69,7 +97,8 @@ impl Timing {
             values,
             operations,
             read_us: self.read_us * values / self.values,
-            execute_us: self.execute_us * operations / self.operations,
+            execute_us: self.launch_us + (self.execute_us - self.launch_us) * operations / self.operations,
+            launch_us: self.launch_us,
         }
     }
 }
@@ -119,12 +148,45 @@ impl Timings {
             fastest_us: f64::INFINITY,
             typical: None,
             runtime: NetRuntime::OnnxRuntime,
+            reads: [(1.0, 0.0); 2],
+            reference_seconds: 0.0,
+            gpu_slowness: 1.0,
+            nets_timed: (0, 0.0),
         }
     }
 
-    pub(super) fn pace(&self, build: &Build, read_us: f64, execute_us: f64) -> Pace {
+    /// What timing a net takes, in seconds.
+    pub(super) fn net_seconds(&self) -> f64 {
+        match self.nets_timed {
+            (count, seconds) if seconds > 0.0 => seconds / count as f64,
+            _ => NET_SECONDS,
+        }
+    }
+
+    /// The time to read and decode a format, between those of the two that were timed.
+    fn read_us(&self, values: f64) -> f64 {
+        let [(few, least_us), (many, most_us)] = self.reads;
+        least_us + (most_us - least_us) * (values - few) / (many - few).max(1.0)
+    }
+
+    /// A first guess of what a net's tasks take.
+    fn pace(&self, build: &Build, timing: Timing) -> Pace {
+        if has_gpu(build) {
+            return gpu::guessed_pace(
+                build,
+                timing.operations,
+                timing.values / build.pixel_shape().values() as f64,
+            );
+        }
+        self.cpu_pace(build, timing.read_us, timing.execute_us)
+    }
+
+    pub(super) fn cpu_pace(&self, build: &Build, read_us: f64, execute_us: f64) -> Pace {
+        let cores = f64::from(build.serving().map_or(1, |serving| serving.cores));
         let factor = match self.runtime {
-            NetRuntime::OnnxRuntime => ENGINE_FACTOR / f64::from(build.threads.max(1)).powf(THREADS_POWER),
+            NetRuntime::OnnxRuntime => {
+                ENGINE_FACTOR / (f64::from(build.threads.max(1)) / cores).powf(THREADS_POWER)
+            }
             NetRuntime::Libtorch => 1.0,
         };
         Pace::guessed(read_us / 1e6, (factor * execute_us / 1e6).max(1e-9))
@@ -166,7 +228,7 @@ impl Timings {
         let timing = self
             .typical?
             .scaled(build, &variant.net, self.first_guess(build, variant)?);
-        Some(self.pace(build, timing.read_us, timing.execute_us))
+        Some(self.pace(build, timing))
     }
 
     pub(super) fn formats_for(&self, build: &Build, variant: &Variant) -> Vec<Format> {
@@ -209,7 +271,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
         times
     }
 
-    /// Times the spec's net on the user's files and on the smallest format. The limit may refer to either.
+    /// Times the spec's net on the user's files, and on the smallest and the largest format. The limit may refer to the first two.
     pub(super) fn time_reference(&mut self) -> Result<(), Halt> {
         let build = self.draft.build;
         let smallest = *self.timings.ladder.last().ok_or_else(|| {
@@ -217,8 +279,12 @@ impl<'a> TournamentPlanner<'_, 'a> {
                 .refuse("the spec's net takes none of the formats of its space".into());
             Halt::Refused
         })?;
+        let largest = self.timings.ladder[0];
+        // The profile has ended, and must not count as a part of this timing.
+        self.end_round()?;
+        let before = self.purse.timed();
         let times = self.time(build.class(), |class| {
-            vec![reference_timing(build, smallest, class)]
+            vec![reference_timing(build, [smallest, largest], class)]
         })?;
         let Some(times) = times[0] else {
             return Err(self.refuse(
@@ -228,22 +294,39 @@ impl<'a> TournamentPlanner<'_, 'a> {
         let timings = &mut self.timings;
         let reference = median(&times.rows[0]);
         let on_format = Timing::of(build, &build.net, smallest, &times.rows[1]);
-        let largest = timings.ladder[0];
+        let on_largest = Timing::of(build, &build.net, largest, &times.rows[times.rows.len() - 1]);
+        timings.reads = [on_format, on_largest].map(|timing| (timing.values, timing.read_us));
+        timings.reference_seconds = (self.purse.timed() - before).max(0.0);
         timings.runtime = times.runtime;
         timings.reference_us = reference.total_us();
         timings.limit_us = limit_us(self.joint, &[reference.total_us(), on_format.total_us()]);
-        timings.reference_pace = timings.pace(
-            build,
-            reference.total_us() - reference.execute_us,
-            reference.execute_us,
-        );
-        // A net uses a processor poorly on the smallest pictures.
-        timings.typical = Some(Timing {
-            execute_us: reference.execute_us * operations(&build.net, build.shape(largest))
-                / operations(&build.net, build.pixel_shape()),
-            ..on_format.scaled(build, &build.net, largest)
-        });
+        let on_files = Timing {
+            values: build.pixel_shape().values() as f64,
+            operations: operations(&build.net, build.pixel_shape()),
+            read_us: reference.total_us() - reference.execute_us,
+            execute_us: reference.execute_us,
+            launch_us: 0.0,
+        };
+        timings.reference_pace = timings.pace(build, on_files);
+        if has_gpu(build) {
+            timings.reference_pace = gpu::launched_in(timings.reference_pace, build.scratch.batch_size);
+        }
+        timings.typical = Some(on_largest);
         Ok(())
+    }
+
+    /// The timings of candidates that the share for timings still pays for.
+    fn affordable_timings(&self) -> usize {
+        let timings = &self.timings;
+        let kept = self.purse.timed() + LATER_TIMINGS * timings.reference_seconds;
+        let paid = (TIMINGS_SHARE * self.purse.granted() - kept) / timings.net_seconds();
+        (paid as usize).max(NET_TIMINGS_MIN.saturating_sub(timings.nets_timed.0))
+    }
+
+    /// The further nets that this pays for. Some will need another timing.
+    pub(super) fn affordable_nets(&self) -> usize {
+        let timings = self.affordable_timings();
+        timings - timings / 4
     }
 
     /// Finds the size for each net. Returns the places of those that keep the limit among the entrants, in the same order.
@@ -253,44 +336,60 @@ impl<'a> TournamentPlanner<'_, 'a> {
             planner.entrants.iter().position(|own| own.variant == *variant)
         };
         let new = variants.iter().filter(|variant| known(self, variant).is_none());
-        let mut open = Vec::from_iter(
-            new.filter_map(|variant| Some((variant, self.timings.first_guess(build, variant)?))),
-        );
+        let guessed =
+            new.filter_map(|variant| Some((variant, self.timings.first_guess(build, variant)?, None)));
+        // Without an entrant, the build would have no answer.
+        let most = if self.entrants.is_empty() {
+            usize::MAX
+        } else {
+            self.affordable_timings()
+        };
+        let mut open: Vec<(&Variant, Format, Option<Timing>)> = guessed.take(most).collect();
+        let ends = [
+            *self.timings.ladder.last().ok_or(Halt::Refused)?,
+            self.timings.ladder[0],
+        ];
+        let serves_on_gpu = build.serving().is_some_and(|serving| serving.has_gpu());
         for timings_left in (0..TIMINGS_MAX).rev() {
-            let smallest = *self.timings.ladder.last().ok_or(Halt::Refused)?;
+            let reference = |class: &str| reference_timing(build, ends, class);
             let moved = build.class()
-                != self.draft.class_for(build.class(), |class| {
-                    vec![reference_timing(build, smallest, class)]
-                });
+                != self
+                    .draft
+                    .class_for(build.class(), |class| vec![reference(class)]);
+            let before = self.purse.timed();
             let all = self.time(build.class(), |class| {
-                let task = |(variant, format): &(&Variant, Format)| {
-                    inference(
-                        build,
-                        &variant.net,
-                        shrunk_jpeg(build, smallest),
-                        &[*format],
-                        class,
-                    )
-                };
-                let reference = (moved && !open.is_empty()).then(|| reference_timing(build, smallest, class));
-                open.iter().map(task).chain(reference).collect()
+                let nets = open
+                    .iter()
+                    .map(|(variant, format, _)| net_timing(build, &variant.net, *format, class));
+                nets.chain((moved && !open.is_empty()).then(|| reference(class)))
+                    .collect()
             })?;
+            self.timings.nets_timed.0 += open.len();
+            self.timings.nets_timed.1 += (self.purse.timed() - before).max(0.0);
             // If the build has moved to other hardware, each time keeps its proportion to the limit.
             let limit_there =
                 all.get(open.len()).copied().flatten().map(|times| {
                     limit_us(self.joint, &[0, 1].map(|row| median(&times.rows[row]).total_us()))
                 });
             let scale = limit_there.map_or(1.0, |there| self.timings.limit_us / there);
+            let affordable = self.affordable_timings().max(self.entrants.is_empty().into());
             let mut again = Vec::new();
-            for ((variant, format), times) in open.into_iter().zip(all) {
+            for ((variant, format, earlier), times) in open.into_iter().zip(all) {
                 let Some(times) = times else { continue };
-                let mut timing = Timing::of(build, &variant.net, format, &times.rows[1]);
-                timing.read_us *= scale;
+                let mut timing = Timing::of(build, &variant.net, format, &times.rows[0]);
+                timing.read_us = self.timings.read_us(timing.values);
                 timing.execute_us *= scale;
-                again.extend(
-                    self.settle(variant, format, timing, timings_left > 0)
-                        .map(|format| (variant, format)),
-                );
+                if let Some(earlier) = earlier.filter(|_| serves_on_gpu) {
+                    timing = timing.beside(earlier);
+                }
+                // On a GPU, one timing says little about any other size.
+                let area_factor_max = match earlier {
+                    _ if timings_left == 0 || again.len() >= affordable => f64::INFINITY,
+                    None if serves_on_gpu => 1.0,
+                    _ => AREA_FACTOR_MAX,
+                };
+                let next = self.settle(variant, format, timing, area_factor_max);
+                again.extend(next.map(|format| (variant, format, Some(timing))));
             }
             open = again;
         }
@@ -300,13 +399,14 @@ impl<'a> TournamentPlanner<'_, 'a> {
             .collect())
     }
 
-    /// Enters a net after a timing, or drops it. Returns a format if it should be timed again on that instead.
+    /// Enters a net after a timing, or drops it. Returns its format instead if that differs from the timed one by more than this
+    /// factor in area, so that it is timed again.
     fn settle(
         &mut self,
         variant: &Variant,
         timed: Format,
         timing: Timing,
-        may_repeat: bool,
+        area_factor_max: f64,
     ) -> Option<Format> {
         let build = self.draft.build;
         let timings = &mut self.timings;
@@ -318,7 +418,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
             .chain(measured)
             .max_by_key(|(format, _)| format.keep())?;
         let area = expected.values / timing.values;
-        if may_repeat && area.max(1.0 / area) > AREA_FACTOR_MAX {
+        if area.max(1.0 / area) > area_factor_max {
             return Some(format);
         }
         if self.entrants.is_empty() {
@@ -327,16 +427,33 @@ impl<'a> TournamentPlanner<'_, 'a> {
                 .map_or(expected, |typical| typical.scaled(build, &variant.net, format));
             timings.typical = Some(Timing {
                 execute_us: expected.execute_us.min(before.execute_us),
+                launch_us: 0.0,
                 ..expected
             });
         }
-        let pace = timings.pace(build, expected.read_us, expected.execute_us);
+        let pace = timings.pace(build, expected);
         self.entrants
             .push(Entrant::new(variant.clone(), format, expected.total_us(), pace));
         None
     }
 }
 
-fn reference_timing(build: &Build, smallest: Format, class: &str) -> Task {
-    inference(build, &build.net, build.reference(), &[smallest], class)
+fn reference_timing(build: &Build, ends: [Format; 2], class: &str) -> Task {
+    let count = if ends[0] == ends[1] { 1 } else { 2 };
+    inference(build, &build.net, build.reference(), &ends[..count], class)
+}
+
+fn net_timing(build: &Build, net: &Net, format: Format, class: &str) -> Task {
+    Task::ProfileAlternating(AlternatingTask {
+        dataset: build.dataset,
+        storages: vec![Storage::Format(format)],
+        net: net.clone(),
+        representation: build.scratch.representation,
+        batch: build.timed_batch(),
+        hardware: class.into(),
+        reference_net: Some(net.clone()),
+        on_source: false,
+        serving: build.serving(),
+        is_net_only: true,
+    })
 }

@@ -3,6 +3,7 @@
 use super::TournamentPlanner;
 use super::entrant::Training;
 use super::findings::Link;
+use super::gpu::has_gpu;
 use super::rounds::Halt;
 use crate::confirm::Confirm;
 use crate::plan::confirm::Confirming;
@@ -30,6 +31,8 @@ pub(super) struct Test {
     /// The build's, with as many unseen images as the budget pays for.
     pub(super) request: Confirm,
     pub(super) reference: TrainTask,
+    /// Whether the reference's training has been fitted to the measured speed of the workers.
+    is_settled: bool,
     /// Whether the reference has been tested.
     is_prepared: bool,
 }
@@ -38,10 +41,14 @@ impl TournamentPlanner<'_, '_> {
     /// Chooses the numbers of validation and test images, and the training of the reference.
     pub(super) fn size_tests(&mut self) {
         let build = self.draft.build;
-        let granted = self.purse.granted();
+        let granted = self.purse.granted() / self.purse.idle_factor(1);
         let pace = self.timings.reference_pace;
         let limit_us = self.timings.limit_us.min(self.timings.reference_us);
-        let at_limit = self.timings.pace(build, 0.0, limit_us / 2.0).forward;
+        let at_limit = if has_gpu(build) {
+            pace.forward * limit_us / self.timings.reference_us
+        } else {
+            self.timings.cpu_pace(build, 0.0, limit_us / 2.0).forward
+        };
         self.validation_images = ((VALIDATION_SHARE * granted / at_limit) as u32)
             .max(IMAGES_MIN)
             .min(build.images.validation);
@@ -53,10 +60,7 @@ impl TournamentPlanner<'_, '_> {
         reference.images.validation =
             self.validation_images
                 .min(if can_win { u32::MAX } else { REFERENCE_IMAGES_MIN });
-        let validations = f64::from(reference.hyper.epochs) * pace.running(reference.images.validation);
-        if pace.seconds(&reference) + validations > WHOLE_REFERENCE_SHARE * granted {
-            self.shorten(&mut reference, REFERENCE_SHARE * granted);
-        }
+        self.keep_to_share(&mut reference);
         self.test = Some(Test {
             request: Confirm {
                 images: Subset {
@@ -64,11 +68,64 @@ impl TournamentPlanner<'_, '_> {
                     validation: images.validation.min(tested),
                     ..images
                 },
+                // A timing on several cores has divided the decoding among them already.
+                cores: if self.joint.serve_cores > Some(1) {
+                    1
+                } else {
+                    self.request.cores
+                },
                 ..self.request.clone()
             },
             reference,
+            is_settled: false,
             is_prepared: false,
         });
+    }
+
+    fn reference_seconds(&self, reference: &TrainTask) -> f64 {
+        let pace = self.timings.reference_pace;
+        let images = reference.images.validation;
+        let validation = if pace.gpu.is_some() {
+            pace.running(images) - pace.running(0)
+        } else {
+            pace.running(images)
+        };
+        pace.seconds(reference) + f64::from(reference.hyper.epochs) * validation
+    }
+
+    /// On a GPU, the reference's speed is only a guess. So before it is trained, it is shortened if the entrants have been slower than theirs.
+    fn settle_reference(&mut self) {
+        let Some(mut test) = self.test.take_if(|test| !test.is_settled) else {
+            return;
+        };
+        let factor = self.gpu_slowness() / self.timings.gpu_slowness;
+        if factor > 1.0 {
+            self.timings.gpu_slowness *= factor;
+            self.timings.reference_pace.forward *= factor;
+            self.timings.reference_pace.step *= factor;
+            self.keep_to_share(&mut test.reference);
+        }
+        test.is_settled = true;
+        self.test = Some(test);
+    }
+
+    fn keep_to_share(&self, reference: &mut TrainTask) {
+        let granted = self.purse.granted() / self.purse.idle_factor(1);
+        if self.reference_seconds(reference) > WHOLE_REFERENCE_SHARE * granted {
+            self.shorten(reference, REFERENCE_SHARE * granted);
+        }
+    }
+
+    /// Adds the reference's training to a round that takes these seconds by the clock. It is shortened if the other workers would wait long.
+    pub(super) fn train_reference_within(&mut self, seconds: f64) {
+        self.settle_reference();
+        let Some(mut test) = self.test.take() else { return };
+        let seconds = seconds.max(WHOLE_REFERENCE_SHARE * self.purse.granted() / self.workers() as f64);
+        if self.reference_seconds(&test.reference) > seconds {
+            self.shorten(&mut test.reference, seconds);
+        }
+        self.want(None, Task::Train(test.reference.clone()), Stage::Confirm);
+        self.test = Some(test);
     }
 
     /// A pretrained classifier only gets a fitted head.
@@ -90,6 +147,7 @@ impl TournamentPlanner<'_, '_> {
                 frozen: 0.0,
                 keeps_statistics: false,
                 validation_images: 0,
+                borrowed_gpus: 0,
             };
             (Tuning::Steps(piece), seen)
         };
@@ -105,6 +163,7 @@ impl TournamentPlanner<'_, '_> {
 
     /// Adds the reference's training and test to the round. Returns the id of the training.
     pub(super) fn want_reference(&mut self) -> Option<TaskId> {
+        self.settle_reference();
         let build = self.draft.build;
         let test = self.test.as_ref()?;
         let request = test.request.clone();
@@ -175,7 +234,7 @@ impl TournamentPlanner<'_, '_> {
         let reference = self.timings.reference_pace;
         let columns = f64::from(images) * encoding(build, best.task.input.area_share(build.size));
         // The last timing has three rows, and the check had two.
-        let timing = TIMING_SECONDS.max(1.5 * self.check_seconds);
+        let timing = TIMING_SECONDS.max(1.5 * self.check_seconds / self.purse.idle_factor(1));
         let mut fixed = timing + BYTES_SECONDS + columns;
         if !test.is_prepared {
             fixed += reference.seconds(&test.reference) + reference.running(images);
@@ -183,7 +242,7 @@ impl TournamentPlanner<'_, '_> {
         self.entrants[best.entrant].pace.running(images) + self.slowness() * fixed
     }
 
-    /// The same with the JPEG files.
+    /// The same with the JPEG files, and with the workers that are paid for waiting.
     pub(super) fn seconds_for_tests(&self) -> f64 {
         let build = self.draft.build;
         let Some((test, (best, _))) = self.test.as_ref().zip(self.best()) else {
@@ -192,6 +251,6 @@ impl TournamentPlanner<'_, '_> {
         let images = test.request.images.total();
         let pace = self.entrants[best.entrant].pace;
         let files = f64::from(images) * coding(build, best.task.input.area_share(build.size));
-        self.seconds_for_last_test() + pace.running(images) + files
+        self.purse.idle_factor(1) * (self.seconds_for_last_test() + pace.running(images) + files)
     }
 }

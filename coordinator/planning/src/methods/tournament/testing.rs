@@ -2,9 +2,10 @@
 
 use crate::budget::Limit;
 use crate::build::Build;
+use crate::plan::prices::file_coding;
 use crate::plan::testing::outcome;
-use crate::spec::Spec;
 use crate::spec::testing::surroundings;
+use crate::spec::{Spec, Surroundings};
 use imgcalc_shared::dataset::{Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::WeightsFacts;
@@ -18,7 +19,18 @@ pub const DETECTOR: &str =
 
 /// The preset of `find` with these fields, for images of 224 pixels, where the base has these nets of the shelf.
 pub fn build(fields: &str, shelf: &[WholeNet], budget_seconds: Option<f64>) -> Result<Build, String> {
-    let mut surroundings = surroundings(224);
+    let mut build = build_in(surroundings(224), 8_000, fields, shelf)?;
+    build.budget = budget_seconds.map(|seconds| Limit::of_seconds(seconds).into());
+    Ok(build)
+}
+
+/// The same in other surroundings, with so many training images, and without a budget.
+pub(super) fn build_in(
+    mut surroundings: Surroundings,
+    train: u32,
+    fields: &str,
+    shelf: &[WholeNet],
+) -> Result<Build, String> {
     let dataset = &mut surroundings.dataset;
     dataset.channels = 3;
     dataset.truth = if fields.contains("rcnn") {
@@ -27,7 +39,7 @@ pub fn build(fields: &str, shelf: &[WholeNet], budget_seconds: Option<f64>) -> R
         Truth::Classes
     };
     dataset.splits = Splits {
-        train: 8_000,
+        train,
         validation: 1_500,
         test: 2_000,
     };
@@ -47,9 +59,7 @@ pub fn build(fields: &str, shelf: &[WholeNet], budget_seconds: Option<f64>) -> R
         .map_or("", |_| "training.start.weights = 'w'");
     let text = format!("name = 't'\nbase = 'b'\ndataset = 'd'\npreset = 'find'\n{start}\n{fields}");
     let spec = Spec::parse(&text).map_err(|error| error.to_string())?;
-    let mut build = spec.resolve(&surroundings).map_err(|error| error.to_string())?;
-    build.budget = budget_seconds.map(|seconds| Limit::of_seconds(seconds).into());
-    Ok(build)
+    spec.resolve(&surroundings).map_err(|error| error.to_string())
 }
 
 /// It follows other rules than the planner assumes.
@@ -80,7 +90,12 @@ pub fn run(build: &Build, task: &Task, slowness: f64) -> (Outcome, f64) {
     match (task, &mut made_up) {
         (Task::ProfileAlternating(task), Outcome::ProfileFinalists(times)) => {
             for ((storage, net), row) in task.pairs().into_iter().zip(&mut times.rows) {
-                row.fill(inference_time(build, net, storage));
+                let time = inference_time(build, net, storage);
+                row.fill(if task.is_net_only {
+                    InferenceTime::of_net(time.execute_us)
+                } else {
+                    time
+                });
                 seconds += 0.3;
             }
         }
@@ -126,7 +141,15 @@ pub fn run(build: &Build, task: &Task, slowness: f64) -> (Outcome, f64) {
         }
         _ => {}
     }
-    (made_up, slowness * seconds)
+    let (input, stored) = match task {
+        Task::Train(task) => (task.input, task.images.total()),
+        Task::Score(task) => (task.input, task.shared.images.validation),
+        _ => (Input::Pixels, 0),
+    };
+    let coding = input.codec().map_or(0.0, |codec| {
+        file_coding(build, codec, input.area_share(build.size))
+    });
+    (made_up, slowness * (seconds + f64::from(stored) * coding))
 }
 
 /// What an image takes, and what a net loses on it. At an equal loss, files take twice the bytes of a format.

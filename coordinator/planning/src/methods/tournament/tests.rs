@@ -561,3 +561,31 @@ fn a_spec_continues_its_stored_build_with_that_builds_planner_and_shelf() {
         assert_eq!(resolved(more, some).tournament, None, "{more}");
     }
 }
+
+#[test]
+fn on_a_gpu_that_is_far_slower_than_guessed_the_reference_keeps_to_its_share() {
+    let mut run = Run::new(QUARTER, &WholeNet::SHELF[..1], 4_800.0);
+    run.build.hardware = "gpu-x-8sm-cpu-x-t1".into();
+    let plan = run.finish();
+    let references = trainings(&plan)
+        .filter(|(_, task)| task.input.stored_format().is_none() && task.net == run.build.net);
+    let seconds = run.seconds_of(references.map(|(id, _)| id));
+    assert!((1.0..0.05 * 4_800.0).contains(&seconds), "{seconds} s");
+}
+
+#[test]
+fn a_large_batch_for_serving_does_not_lengthen_the_profile() {
+    let plan = Run::new(
+        &format!("{QUARTER}\nprofile.batch = 64"),
+        &WholeNet::SHELF[..1],
+        120.0,
+    )
+    .finish();
+    let batches = BTreeSet::from_iter(plan.tasks.iter().filter_map(|planned| match &planned.task {
+        Task::ProfileAccess(task) => Some(("profile", task.batch)),
+        Task::ProfileExecute(task) => Some(("profile", task.batch)),
+        Task::ProfileAlternating(task) => Some(("packages", task.batch)),
+        _ => None,
+    }));
+    assert_eq!(batches, [("profile", 4), ("packages", 32)].into());
+}

@@ -1,7 +1,7 @@
 //! Checks the placement rules on random problems and random streams of tasks.
 
-use super::{family, id, profile, training, worker};
-use crate::placement::{Busy, Last, Problem, Ready, Share, Worker, place};
+use super::{family, id, place, profile, training, worker};
+use crate::placement::{Busy, Last, Problem, Ready, Share, Worker};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 

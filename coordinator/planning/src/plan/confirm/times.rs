@@ -28,10 +28,12 @@ fn alternating(build: &Build, storages: Vec<Storage>, net: Net, class: &str) -> 
         storages,
         net,
         representation: build.scratch.representation,
-        batch: build.batch,
+        batch: build.timed_batch(),
         hardware: class.into(),
         reference_net: Some(build.net.clone()),
         on_source: build.facts().release >= Release::V0_6,
+        serving: build.serving(),
+        is_net_only: false,
     }
 }
 

@@ -6,7 +6,7 @@ use super::model::resolved;
 use crate::build::Build;
 use crate::methods::chain::Strategy;
 use crate::plan::testing::{build, outcome, run, searching};
-use crate::plan::{Prices, Scaling, SimulatedPool, Timeline};
+use crate::plan::{Prices, Scaling, Timeline};
 use crate::search::Algorithm;
 use crate::spec::testing::{parse, surroundings};
 
@@ -95,7 +95,7 @@ fn in_a_stored_build_a_large_pool_tries_rates_in_advance_and_finds_the_same_stud
 }
 
 /// How many times as fast as one GPU each pool finishes a build for ResNet-50 on 100,000 images.
-fn speedups<const N: usize>(fields: &str, pools: [(usize, u16); N]) -> [f64; N] {
+fn speedups<const N: usize>(fields: &str, pools: [usize; N]) -> [f64; N] {
     let mut surroundings = surroundings(224);
     surroundings.hardware = "gpu-simulated".into();
     surroundings.dataset.channels = 3;
@@ -103,7 +103,6 @@ fn speedups<const N: usize>(fields: &str, pools: [(usize, u16); N]) -> [f64; N] 
     surroundings.dataset.splits.test = 2_000;
     let spec = parse(&format!("net.name = 'resnet50'\nworkers.threads = 8\n{fields}")).unwrap();
     let mut build = spec.resolve(&surroundings).unwrap();
-    // A tournament's winner has only one worker.
     build.tournament = None;
     // The same rungs as the default algorithm, without the time for fitting its model.
     if let Some(hyper) = &mut build.search_hyper {
@@ -111,14 +110,12 @@ fn speedups<const N: usize>(fields: &str, pools: [(usize, u16); N]) -> [f64; N] 
     }
     let mut prices = Prices::default();
     prices.note_step(&build, &build.net, build.pixel_shape(), 1e-3);
-    let length = |(workers, gpus)| {
+    let length = |workers| {
         let build = build.clone().on_workers(workers);
         let run = |task: &Task| prices.run(&build, task);
-        Timeline::on(&build, SimulatedPool { workers, gpus }, &run, &|| false)
-            .unwrap()
-            .length()
+        Timeline::of(&build, workers, &run, &|| false).unwrap().length()
     };
-    let alone = length((1, 1));
+    let alone = length(1);
     pools.map(|pool| alone / length(pool))
 }
 
@@ -126,13 +123,7 @@ fn speedups<const N: usize>(fields: &str, pools: [(usize, u16); N]) -> [f64; N] 
 fn a_large_joint_search_in_sequence_is_twenty_times_as_fast_on_64_gpus() {
     let [speedup] = speedups(
         "preset = 'find'\nbudget = '400h'\nsearch.joint.time = '0.25x jpeg'",
-        [(64, 1)],
+        [64],
     );
     assert!((20.0..70.0).contains(&speedup), "{speedup}");
-}
-
-#[test]
-fn a_chain_gains_more_from_workers_with_several_gpus_than_from_more_workers() {
-    let [singles, eights] = speedups("space.blocks = [8]", [(64, 1), (8, 8)]);
-    assert!(singles > 2.0 && eights > 2.0 * singles, "{singles}, {eights}");
 }

@@ -79,6 +79,7 @@ fn unfold_in(search: &Search, slots: &Slots, salt: u64, known: &BTreeMap<LegKey,
         // Results arrive one minute apart, and each took three minutes.
         let took = MachineTime {
             spans: vec![(60_000 * order.saturating_sub(3), 60_000 * order)],
+            lent_ms: 0,
         };
         Some(Ended {
             order,

@@ -1,7 +1,7 @@
 //! One step of a training.
 
 use super::Run;
-use crate::device::{Bfloat16, Tf32};
+use crate::device::{Autocast, Tf32, has_bfloat16};
 use crate::net::Pass;
 use crate::{EngineError, schedule};
 use imgcalc_shared::random::Random;
@@ -67,7 +67,7 @@ impl Run<'_> {
             input = gate.apply(&input, first, done, &mut random("gate"))?;
         }
         let logits = {
-            let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
+            let _narrow = self.autocast();
             let dropout = match first {
                 0 => "dropout".into(),
                 _ => format!("dropout from image {first}"),
@@ -103,16 +103,22 @@ impl Run<'_> {
                 )?
             }
         };
-        self.optimizer.clear()?;
-        loss.f_backward()?;
+        self.optimizer.backward(&loss)?;
         if let Some(sandwich) = &self.sandwich {
-            let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
+            let _narrow = self.autocast();
             sandwich.backward(&self.network, &input, &logits, &mut random("shares"))?;
         }
         if let Some(before) = statistics {
             self.network.statistics.f_copy_(&before)?;
         }
         Ok(loss.f_detach()?)
+    }
+
+    /// `None` in 32 bits. Float16 needs a scaled loss, which a gate and the nets of a sandwich do not have.
+    fn autocast(&self) -> Option<Autocast> {
+        let is_float16 = self.optimizer.scales_loss();
+        let is_narrow = self.course.hyper.precision == Precision::Bf16 && (is_float16 || has_bfloat16());
+        is_narrow.then(|| Autocast::enter(is_float16))
     }
 
     /// The net's input for a batch. If the step must not change the running statistics, also a copy of them: the

@@ -13,6 +13,8 @@ const REPEATS: usize = 31;
 const REPEATS_SINGLE: usize = 63;
 /// Repeats that are measured even if they take longer than [`Steady::limit`].
 const REPEATS_MIN: usize = 15;
+/// After this time, a measurement ends with its next repeat, even during the warm-up. Slow repeats vary little.
+const TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Where the time of one repeat went.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,11 +49,15 @@ pub(in crate::stages) fn access<T: Default>(
             if spent.len() >= least && start.elapsed() > limit {
                 break;
             }
+            let is_last = start.elapsed() > limit.max(TIME_MAX);
             let (times, integers) = once(repeat)?;
-            if repeat >= warm_up {
+            if repeat >= warm_up || is_last {
                 spent.push(times);
             }
             planes = integers;
+            if is_last {
+                break;
+            }
         }
         let transfers = transfer(&planes, warm_up, spent.len())?;
         Ok(summary(images, bytes, &spent, &transfers))

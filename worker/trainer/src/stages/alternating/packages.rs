@@ -2,18 +2,18 @@
 //! substitute: it and ONNX Runtime are fast on different layers and sizes.
 
 use crate::package::net::LoadedNet;
-use crate::package::timing::{Sent, Timed};
+use crate::package::timing::{Sent, Timed, runtime_for};
 use crate::stages::access::stored_batch::StoredBatch;
 use crate::stages::steady::Steady;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_data::Base;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::profile::{InferenceTime, Timing, class_has_gpu};
+use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{AlternatingTask, Failure, Files, Storage};
 use imgcalc_shared::training::Net;
-use imgcalc_worker::onnx_runtime;
 use imgcalc_worker::stages::clocks::Counters;
-use imgcalc_worker::stages::sample::{Transformed, as_files, sample};
+use imgcalc_worker::stages::sample::{Transformed, as_files, few_of, sample};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -40,27 +40,46 @@ pub(super) fn times(
     let has_script = pairs
         .iter()
         .any(|(_, net)| matches!(net, Net::Torchscript { .. }));
-    // Packages are timed on the processor, and rough times are not worth the export of a script.
-    if class_has_gpu(&task.hardware) || has_script && steady.limit.is_zero() {
+    let has_gpu = class_has_gpu(&task.hardware);
+    let serving = task.serving.unwrap_or(Serving::one_core(task.batch));
+    // The engine has the worker's device, and does not count the cores that decode.
+    let can_use_engine = serving.has_gpu() == has_gpu && serving.cores == 1;
+    // Rough times are not worth the export of a script.
+    if has_gpu && task.serving.is_none() || can_use_engine && has_script && steady.limit.is_zero() {
         return Ok(None);
     }
-    let log =
-        |why: &anyhow::Error| tracing::warn!("the finalists are timed in libtorch, not as packages: {why:#}");
-    let Ok(runtime) = onnx_runtime::on_cpu().inspect_err(log) else {
-        return Ok(None);
+    let without_packages = |why: anyhow::Error| {
+        if !can_use_engine {
+            return Err(Failure::application(format!(
+                "no package can be timed on {serving}: {why:#}"
+            )));
+        }
+        tracing::warn!("the finalists are timed in libtorch, not as packages: {why:#}");
+        Ok(None)
     };
-    let runtime = runtime.with_threads(1);
-    let pictures = sample(base, manifest, task.batch)?;
+    let runtime = match runtime_for(serving) {
+        Ok(runtime) => runtime,
+        Err(why) => return without_packages(why),
+    };
+    let pictures = if task.is_net_only {
+        Vec::new()
+    } else {
+        sample(base, manifest, task.batch)?
+    };
     let mut contents = BTreeMap::new();
     let mut stored = Vec::new();
-    for &storage in &task.storages {
+    for &storage in task.storages.iter().filter(|_| !task.is_net_only) {
         let files = match storage {
             Storage::Files(files) => as_files(base, manifest, files, task.batch)?.0,
             Storage::Format(format) => {
                 vec![Transformed::new(pictures.clone(), format.family(), format.keep())?.columns(format)?]
             }
         };
-        stored.push((storage, StoredBatch::packed(base, &files)?));
+        let (few, images) = match storage {
+            Storage::Files(kind) => few_of(&files, kind, task.batch),
+            Storage::Format(_) => (&files[..], task.batch),
+        };
+        stored.push((storage, StoredBatch::packed(base, few)?, images));
         contents.insert(storage, files);
     }
 
@@ -68,19 +87,20 @@ pub(super) fn times(
     let mut open = |storage: Storage, net: &Net, source: Option<&Vec<Vec<u8>>>| {
         let loaded = LoadedNet::untrained(base, manifest, net, &task.representation, storage.input())?;
         let sent = match (source, storage) {
+            _ if task.is_net_only => Sent::blank(&loaded.package, task.batch),
             (Some(files), _) => Sent::Files(files.clone()),
             (None, Storage::Files(_)) => Sent::Files(contents[&storage].clone()),
             (None, Storage::Format(_)) => Sent::encoded(&pictures, &loaded.package)?,
         };
-        Timed::new(&runtime, &loaded.float_file(&mut bodies)?, sent)
+        Timed::new(&runtime, serving, &loaded.float_file(&mut bodies)?, sent)
     };
     let mut packages = Vec::new();
     for &(storage, net) in &pairs {
         stop_if_asked(observer)?;
-        let Ok(package) = open(storage, net, None).inspect_err(log) else {
-            return Ok(None);
-        };
-        packages.push(package);
+        match open(storage, net, None) {
+            Ok(package) => packages.push(package),
+            Err(why) => return without_packages(why),
+        }
     }
 
     let mut rows = vec![Vec::new(); pairs.len()];
@@ -89,11 +109,14 @@ pub(super) fn times(
     let start = Instant::now();
     for round in 0..AlternatingTask::ROUNDS {
         let mut read_us = BTreeMap::new();
-        for (storage, batch) in &stored {
+        for (storage, batch, images) in &stored {
             let times_us = batch.read_times_us(steady)?;
             let fastest = fastest_read_us.entry(*storage).or_insert(f64::INFINITY);
-            *fastest = times_us.iter().copied().fold(*fastest, f64::min);
-            read_us.insert(*storage, Timing::of(times_us, task.batch).median_us);
+            *fastest = times_us
+                .iter()
+                .map(|us| us / f64::from(*images))
+                .fold(*fastest, f64::min);
+            read_us.insert(*storage, Timing::of(times_us, *images).median_us);
         }
         for at in super::turns(round, pairs.len()) {
             stop_if_asked(observer)?;
@@ -101,17 +124,17 @@ pub(super) fn times(
             let time = packages[at].round().map_err(|why| {
                 Failure::application(format!("the package for {storage} cannot be timed: {why:#}"))
             })?;
-            rows[at].push(InferenceTime {
-                read_us: read_us[&storage],
-                ..time
+            rows[at].push(match read_us.get(&storage) {
+                Some(&read_us) => InferenceTime { read_us, ..time },
+                None => InferenceTime::of_net(time.execute_us),
             });
         }
     }
     // Other work delays a read, but adds nothing to a net's CPU time. Only the least disturbed read is then comparable with that.
-    if Counters::now().taken_since(&counters, start.elapsed()) > BUSY_SHARE {
+    if !task.is_net_only && Counters::now().taken_since(&counters, start.elapsed()) > BUSY_SHARE {
         for ((storage, _), row) in pairs.iter().zip(&mut rows) {
             for time in row {
-                time.read_us = fastest_read_us[storage] / f64::from(task.batch);
+                time.read_us = fastest_read_us[storage];
             }
         }
     }

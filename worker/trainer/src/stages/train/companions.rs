@@ -11,6 +11,7 @@ use super::super::Context;
 use imgcalc_engine::{Course, Init, Position, Team, Wish};
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::task::{Failure, FailureClass, TrainTask};
+use imgcalc_shared::training::Hyper;
 use imgcalc_worker::runner::protocol::{self, Event};
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
@@ -26,8 +27,8 @@ use std::time::Duration;
 
 /// Argument that makes a runner a companion.
 const ARGUMENT: &str = "--companion";
-/// Minimum number of images per step on a device: normalisation layers need several.
-const IMAGES_MIN: usize = 4;
+/// Minimum number of images per step in a process on a CPU: normalisation layers need several.
+const CPU_IMAGES_MIN: u32 = 4;
 /// How long to wait for a companion to report why it failed.
 const REASON_LIMIT: Duration = Duration::from_secs(2);
 /// Time allowed for a training to notice that a companion is gone. On a GPU, it would wait forever.
@@ -54,8 +55,13 @@ enum Report {
 }
 
 /// Number of devices to use for batches of this size.
-pub(super) fn useful(devices: u16, batch: usize) -> u16 {
-    let most = u16::try_from(batch / IMAGES_MIN).unwrap_or(u16::MAX);
+pub(super) fn useful(devices: u16, batch: usize, is_gpu: bool) -> u16 {
+    let images_min = if is_gpu {
+        Hyper::GPU_IMAGES_MIN
+    } else {
+        CPU_IMAGES_MIN
+    };
+    let most = u16::try_from(batch / images_min as usize).unwrap_or(u16::MAX);
     devices.min(most).max(1)
 }
 
@@ -304,7 +310,11 @@ mod tests {
     #[test]
     fn every_device_gets_several_images() {
         for (devices, batch, used) in [(1, 64, 1), (8, 64, 8), (8, 16, 4), (8, 3, 1)] {
-            assert_eq!(useful(devices, batch), used, "{devices} {batch}");
+            assert_eq!(useful(devices, batch, false), used, "{devices} {batch}");
         }
+        assert_eq!(
+            [16, 32, 127, 128].map(|batch| useful(8, batch, true)),
+            [1, 2, 7, 8]
+        );
     }
 }

@@ -205,8 +205,11 @@ pub(super) fn table(levers: &Levers) -> String {
     };
     let mut text = output::table(&headings.join(" | "), (0..levers.rows.len()).map(row)).trim_fmt();
     if headings.contains(&">time") {
-        text += "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.\n\
-             They leave out reading, and are compared with those of the spec's net.";
+        text += &format!(
+            "\nTimes are per image, for decoding and the net in ONNX Runtime on this machine: on {}.\n\
+             They leave out reading, and are compared with those of the spec's net.",
+            levers.serving
+        );
     }
     if name(levers.reference) == PNG_FILES {
         text +=

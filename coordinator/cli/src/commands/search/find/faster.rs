@@ -44,7 +44,7 @@ pub(super) struct FasterArgs {
     student_time: Option<Duration>,
     /// The number of images that you have at once, up to 4096; the nets are chosen and timed for it.
     ///
-    /// It needs --faster or --time [default: 32 with --faster; with --time, 4 to 16 on a CPU, and more on a GPU].
+    /// It needs --faster or --time [default: 32 with --faster; with --time, 4 to 16 on a CPU, and 32 on a GPU].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=Faster::BATCH_MAX.into()))]
     pub(super) batch: Option<u32>,
 }

@@ -51,11 +51,19 @@ impl Recipe {
             preset = preset.replacen("[training]\n", &format!("[training]\nseed = {seed}\n"), 1);
         }
         let joint = self.joint.unwrap_or_default();
-        for (field, value) in [("bytes", joint.bytes), ("lose", joint.lose)] {
+        for (field, value) in [
+            ("bytes", joint.bytes.map(|bytes| format!("{bytes:?}"))),
+            ("lose", joint.lose.map(|lose| format!("{lose:?}"))),
+            ("serve_cores", joint.serve_cores.map(|cores| cores.to_string())),
+            (
+                "serve_on",
+                joint.serve_on.map(|device| format!("{:?}", device.name())),
+            ),
+        ] {
             if let Some(value) = value {
                 preset = preset.replacen(
                     "[search.joint]\n",
-                    &format!("[search.joint]\n{field} = {value:?}\n"),
+                    &format!("[search.joint]\n{field} = {value}\n"),
                     1,
                 );
             }

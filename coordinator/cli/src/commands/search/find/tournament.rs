@@ -1,9 +1,12 @@
 //! What `imgcalc find --time` adds to a search: its options, and a sample and a split that leave the winner most of the images.
 
 use super::{Args, CLASS_IMAGES, LIMIT};
+use crate::run::gpus;
+use anyhow::ensure;
 use imgcalc_client::target::Target;
 use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::format::Size;
+use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::training::WholeNet;
 
 /// The numbers of images that suffice to choose a net and to test it, and the same for an average class.
@@ -26,6 +29,12 @@ pub(super) struct TournamentArgs {
     /// With --time, the most bytes for an image, such as 2kB. This comes before --lose.
     #[arg(long, value_name = "SIZE", requires = "time", value_parser = imgcalc_client::units::parse_bytes)]
     pub(super) bytes: Option<f64>,
+    /// With --time, the device on which the net will be served, and is timed: cpu or cuda [default: that of the workers].
+    #[arg(long, value_name = "DEVICE", requires = "time", value_parser = parse_device)]
+    pub(super) serve_on: Option<ServingDevice>,
+    /// With --time, the cores that will serve it. They decode the images, and on a CPU also run the net [default: 1].
+    #[arg(long, value_name = "N", requires = "time", value_parser = clap::value_parser!(u16).range(1..=i64::from(Serving::CORES_MAX)))]
+    pub(super) serve_cores: Option<u16>,
     /// Seed for the first weights, the order of the images and their augmentation [default: 0].
     #[arg(long, value_name = "N", conflicts_with = "model")]
     pub(super) seed: Option<u32>,
@@ -52,7 +61,33 @@ fn parse_shelf(text: &str) -> Result<Shelf, String> {
     named.map(net).collect::<Result<_, _>>().map(Shelf)
 }
 
+fn parse_device(text: &str) -> Result<ServingDevice, String> {
+    match text.to_lowercase().as_str() {
+        "cpu" => Ok(ServingDevice::Cpu),
+        "cuda" | "gpu" => Ok(ServingDevice::Cuda),
+        _ => Err("write cpu, or cuda for one GPU of the kind that the workers have".into()),
+    }
+}
+
 impl Args {
+    /// Refuses what this machine cannot time, before any image is imported.
+    pub(super) fn check_serving(&self) -> anyhow::Result<()> {
+        if !self.site.is_here() || self.spec_only {
+            return Ok(());
+        }
+        let cores = super::cores();
+        let wanted = self.tournament.serve_cores.unwrap_or(1);
+        ensure!(
+            wanted <= cores,
+            "--serve-cores {wanted}: this machine offers only {cores} to time the nets on"
+        );
+        ensure!(
+            self.tournament.serve_on != Some(ServingDevice::Cuda) || gpus::count() > 0,
+            "--serve-on cuda: this process has no GPU to time the nets on; `imgcalc doctor` says why"
+        );
+        Ok(())
+    }
+
     /// A joint search from before version 0.6.0 continues only on the same sample and split.
     pub(super) async fn is_tournament(&self, target: &Target) -> anyhow::Result<bool> {
         if self.time.is_none() || !target.has_ledger()? {
