@@ -12,6 +12,7 @@
 mod append;
 mod copies;
 mod cursor;
+mod earlier;
 mod groups;
 mod known;
 mod large_groups;
@@ -21,6 +22,7 @@ mod plan;
 mod record;
 mod survey;
 mod taker;
+mod thumbnails;
 mod unchanged;
 mod white;
 mod writer;
@@ -31,12 +33,13 @@ use crate::dataset::sizes::ColumnsSizes;
 use crate::dataset::{Replaced, Snapshot, columns};
 use crate::labels::open_source;
 pub use crate::sources::loaded::is_about_fit;
-pub use crate::sources::options::{Labels, Options};
+pub use crate::sources::options::{EarlierImages, Labels, Options, Role};
 use crate::sources::source::{self, Part, Shape, Source};
 pub use crate::sources::split::Split;
 use crate::{Base, Observer, dataset};
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, UNLABELLED, is_name};
+use imgcalc_shared::digest::Digest;
 use plan::Plan;
 pub(crate) use record::RECORDS;
 pub use survey::{Example, Preview, Survey, held_out_classes, preview, survey};
@@ -81,6 +84,13 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     run(base, options, observer).map(|outcome| outcome.imported)
 }
 
+/// The digest of the dataset that has this name, if it is a sample that these options have made of the source as it is now.
+pub fn already_imported(base: &Base, options: &Options) -> anyhow::Result<Option<Digest>> {
+    let source = open_source(options, base.folder(), false, &())?;
+    let outcome = unchanged::find(base, &source, options, unchanged::key)?;
+    Ok(outcome.map(|outcome| outcome.imported.manifest.digest))
+}
+
 /// Like [`import()`], and also says what became of the dataset.
 pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::Result<Outcome> {
     ensure!(
@@ -120,7 +130,7 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
     }
     let written = job.write_with_one_white(&plan)?;
     let manifest = &written.manifest;
-    check_trainable(manifest)?;
+    check_trainable(manifest, options)?;
     ensure!(
         !options.keeps_splits || !source.has(Part::Test) || manifest.splits.test > 0,
         "none of the source's test images is usable; replace them"
@@ -185,14 +195,14 @@ impl Job<'_> {
     }
 }
 
-fn check_trainable(manifest: &Manifest) -> anyhow::Result<()> {
+fn check_trainable(manifest: &Manifest, options: &Options) -> anyhow::Result<()> {
     if let ([class], None) = (&manifest.classes[..], &manifest.annotations)
         && class != UNLABELLED
     {
         bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
     }
     let splits = manifest.splits;
-    if splits.train == 0 || splits.validation == 0 {
+    if splits.train == 0 || splits.validation == 0 && options.holds_out() {
         bail!(
             "there is no usable image to {} on ({} left out); add some",
             if splits.train == 0 { "train" } else { "validate" },

@@ -1,27 +1,24 @@
 //! The near-duplicates among the images of an import.
 //!
-//! The split depends on them, so all images are decoded once before it is made. Their thumbnails wait in a temporary file.
+//! The split depends on them, so all images are decoded once before it is made.
 
 use super::copies::Id;
+use super::thumbnails::Thumbnails;
 use crate::dataset::pixels::Image;
 use crate::files::image_file;
 use crate::observer::{Observer, Step};
 use crate::sources::note::note;
 use crate::sources::source::{Part, Shape, Source};
-use anyhow::Context;
-use imgcalc_codec::near_duplicates::{self, SIDE, Sets, Sketch, Thumbnail};
-use imgcalc_program::printable_path;
+use imgcalc_codec::near_duplicates::{SIDE, Sets, Sketch, Thumbnail};
 use imgcalc_shared::dataset::Note;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::io::{ErrorKind, Write};
-use std::os::unix::fs::FileExt;
 
 /// Number of images that are decoded before the observer is asked whether to stop.
-const AT_ONCE: usize = 256;
+pub(super) const AT_ONCE: usize = 256;
 
 const CHAINED: &str = "images that small steps link with each other, but that count as different; if they are frames of videos, name \
                        those with --group-column";
@@ -34,7 +31,7 @@ pub(super) struct NearDuplicates {
     pub(super) groups: Vec<Vec<Id>>,
     /// Whether the split divides the groups, because they are too few.
     pub(super) are_inseparable: bool,
-    /// See [`near_duplicates::Groups::chained`].
+    /// See [`imgcalc_codec::near_duplicates::Groups::chained`].
     chained: Vec<Id>,
     /// Each image that was left out, with its near-duplicate in an earlier part.
     left_out: Vec<[Id; 2]>,
@@ -49,44 +46,23 @@ impl NearDuplicates {
         readers: &ThreadPool,
         observer: &dyn Observer,
     ) -> anyhow::Result<NearDuplicates> {
-        let failed = || {
-            format!(
-                "a temporary file for thumbnails cannot be kept in {}; make room there, or set TMPDIR",
-                printable_path(&std::env::temp_dir())
-            )
-        };
         let mut step = Step::start(observer, "looking for near-duplicates", images.len() as u64, 0);
-        let mut file = tempfile::tempfile().with_context(failed)?;
+        let mut thumbnails = Thumbnails::new()?;
         let mut usable = Vec::new();
-        let mut source_pixels = Vec::new();
-        let mut sketches = Vec::new();
         for some in images.chunks(AT_ONCE) {
             step.check()?;
             let sketched = |&id: &Id| thumbnail(source, id).map(|small| (id, Sketch::of(&small), small));
             let decoded: Vec<_> = readers.install(|| some.par_iter().filter_map(sketched).collect());
             source.check_store()?;
             for (id, sketch, small) in decoded {
-                file.write_all(&small.samples).with_context(failed)?;
+                thumbnails.push(sketch, &small)?;
                 usable.push(id);
-                source_pixels.push(small.source_pixels);
-                sketches.push(sketch);
             }
             step.add(some.len() as u64);
         }
-        let found = near_duplicates::find(&sketches, &mut |image| {
-            if observer.should_stop() {
-                return Err(ErrorKind::Interrupted.into());
-            }
-            let mut samples = [0; 3 * SIDE * SIDE];
-            let start = image * samples.len();
-            file.read_exact_at(&mut samples, start as u64)?;
-            Ok(Thumbnail {
-                samples,
-                source_pixels: source_pixels[image],
-            })
-        });
+        let found = thumbnails.groups(observer);
         step.check()?;
-        let found = found.with_context(failed)?;
+        let found = found?;
 
         let mut sets = sets_of(&usable, copies);
         for (image, &first) in found.firsts.iter().enumerate() {

@@ -1,6 +1,7 @@
 //! Decides which candidates an import uses, and which split each goes to.
 
 use super::copies::{self, Id};
+use super::earlier::Roles;
 use super::large_groups;
 use super::near_duplicates::{NearDuplicates, is_warning};
 use crate::Observer;
@@ -95,7 +96,8 @@ impl Plan {
         };
         // A spare image could belong to a group in another split, or be a copy.
         spare.retain(|_, _| {
-            source.groups.is_empty() && near_duplicates.groups.is_empty() && !options.keeps_splits
+            let has_groups = !source.groups.is_empty() || !near_duplicates.groups.is_empty();
+            !has_groups && !options.keeps_splits && options.earlier.is_empty()
         });
 
         let divided = if options.tests_every_group() {
@@ -104,6 +106,7 @@ impl Plan {
             BTreeSet::new()
         };
         let mut splits = split(source, options, &chosen, &copies, &divided);
+        let linked = near_duplicates.groups.clone();
         let mut listing = if options.keeps_splits {
             Digest::of_value(&(source.listing, known, "kept splits"))
         } else if known.is_empty() {
@@ -139,6 +142,34 @@ impl Plan {
             (1..splits.len()).for_each(|split| splits[split].retain(|&index| is_new(split, index)));
             listing = Digest::of_value(&(listing, &splits));
         }
+        let mut of_roles = Vec::new();
+        if let Some((readers, observer)) = readers.filter(|_| !options.earlier.is_empty()) {
+            let mut roles = Roles::find(source, &ids, &options.earlier, readers, observer)?;
+            roles.spread(
+                source,
+                &ids,
+                if near_duplicates.are_inseparable {
+                    &[]
+                } else {
+                    &linked
+                },
+            );
+            let had_images = splits.each_ref().map(|split| !split.is_empty());
+            of_roles = roles.apply(source, parts, &mut splits);
+            ensure!(
+                !splits[0].is_empty() || options.holds_out(),
+                "all its images are near-duplicates of validation or test images"
+            );
+            ensure!(
+                splits
+                    .iter()
+                    .zip(had_images)
+                    .all(|(split, had)| !had || !split.is_empty()),
+                "the earlier search has used so many of these images that a split would be empty; add new images"
+            );
+            reorder(source, parts, &ids, &mut splits, options.seed);
+            listing = Digest::of_value(&(listing, &splits));
+        }
         let (warnings, more): (Vec<Note>, Vec<Note>) =
             near_duplicates.notes(source).into_iter().partition(is_warning);
         Ok(Plan {
@@ -152,6 +183,7 @@ impl Plan {
                 .into_iter()
                 .chain(left_out)
                 .chain(more)
+                .chain(of_roles)
                 .chain(large_groups::described(source, &divided))
                 .collect(),
             divided,
@@ -196,6 +228,17 @@ fn split(
     splits[1].extend(validation);
     splits[2].extend(test);
     splits
+}
+
+/// Restores the order that [`split`] gives, after images have moved between the splits. `order` is that of the hashes.
+fn reorder(source: &Source, parts: [Part; 3], order: &[Id], splits: &mut [Vec<u32>; 3], seed: u64) {
+    let places: HashMap<Id, usize> = order.iter().copied().zip(0..).collect();
+    for (nth, split) in splits.iter_mut().enumerate() {
+        split.sort_by_key(|&index| places[&(parts[nth], index)]);
+        if nth > 0 && parts[nth] == Part::Main {
+            interleave(source, split, seed);
+        }
+    }
 }
 
 /// Like [`split`], but no image of the last split has a near-duplicate in another.

@@ -44,6 +44,9 @@ pub(super) fn former_key(dataset: &Manifest, source: &Source, options: &Options)
     if !options.learned.is_empty() {
         digest = Digest::of_value(&(digest, &options.learned));
     }
+    for other in &options.earlier {
+        digest = Digest::of_value(&(digest, other.dataset.digest, &other.runs));
+    }
     format!("datasets/{}/sources/{digest}", dataset.digest)
 }
 

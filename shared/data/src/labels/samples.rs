@@ -137,6 +137,9 @@ pub(super) fn open(
         learn_on_first_split(&mut meanings);
     } else if options.originals {
         pool(&mut meanings, findings);
+    } else if !options.holds_out() && options.continues.is_none() {
+        // Nothing is tested on them, so the warning about training images does not apply.
+        pool(&mut meanings, &mut Findings::default());
     }
     source(&scan, &layout, &listing, meanings, options, findings)
 }

@@ -1,11 +1,13 @@
 //! What the user says about a source, and about the dataset that it becomes.
 
 use super::split::Split;
+use crate::Base;
 use imgcalc_shared::dataset::{Manifest, UNLABELLED};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
+use std::ops::Range;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Default)]
@@ -50,13 +52,47 @@ pub struct Options {
     pub keeps_rare_classes: bool,
     /// The names of images that a net has learned from. They come first among the training images, and are left out of other splits.
     pub learned: BTreeSet<String>,
+    /// Other datasets, whose images decide where their near-duplicates in the source go.
+    pub earlier: Vec<EarlierImages>,
     /// Whether the folders of training images are ignored, so that those of the other splits decide what the classes are.
     pub ignores_training_folders: bool,
     /// The dataset that the images are appended to; see [`Options::appending_to`].
     pub continues: Option<Manifest>,
 }
 
+/// Images of another dataset.
+#[derive(Clone, Debug)]
+pub struct EarlierImages {
+    pub base: Base,
+    pub dataset: Manifest,
+    /// Their numbers, and what becomes of their near-duplicates.
+    pub runs: Vec<(Range<u32>, Role)>,
+}
+
+/// What an image may be used for. A lower role rules out the higher ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+pub enum Role {
+    Excluded,
+    Train,
+    Validation,
+    Test,
+}
+
 impl Options {
+    /// The options for unlabelled training images beside a dataset. They get its shape, and resemble none of its other images.
+    pub fn unlabelled_beside(mut self, base: &Base, dataset: Manifest) -> Options {
+        let held_out = dataset.splits.train..dataset.splits.total();
+        self.earlier.push(EarlierImages {
+            base: base.clone(),
+            dataset: dataset.clone(),
+            runs: vec![(held_out, Role::Excluded)],
+        });
+        let mut options = self.appending_to(dataset);
+        options.labels.none = true;
+        options.continues = None;
+        options
+    }
+
     /// The options for images that continue a dataset. They get its shape, and those of no split are for training.
     pub fn appending_to(self, dataset: Manifest) -> Options {
         Options {
@@ -127,9 +163,14 @@ impl Options {
         self.originals && !self.keeps_splits
     }
 
+    /// Whether the dataset needs validation images.
+    pub(crate) fn holds_out(&self) -> bool {
+        self.split.validation > 0
+    }
+
     /// Whether the dataset is for a proof: that of `find`, or one with a model.
     pub(crate) fn groups_near_duplicates(&self) -> bool {
-        (self.sample.is_some() || self.originals) && self.continues.is_none()
+        (self.sample.is_some() || self.originals) && self.holds_out()
     }
 
     /// Whether the dataset is for `find --model`, whose test must stand for all groups.

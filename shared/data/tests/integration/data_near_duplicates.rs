@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::path::Path;
 
 /// Writes up to four versions of each scene, named `SCENE-VERSION`.
-fn draw(folder: &Path, scenes: Range<u64>, versions: Range<usize>) {
+pub fn draw(folder: &Path, scenes: Range<u64>, versions: Range<usize>) {
     for scene in scenes {
         let mut random = Random::new(scene, "scene");
         let coarse = RgbImage::from_fn(8, 8, |_, _| [30 + random.below(180) as u8; 3].into());
@@ -32,18 +32,18 @@ fn draw(folder: &Path, scenes: Range<u64>, versions: Range<usize>) {
 }
 
 /// The options of `find`.
-fn sample(folder: &Path, words: &str) -> Options {
+pub fn sample(folder: &Path, words: &str) -> Options {
     let mut options = options(folder, words);
     options.labels.none = true;
     options.sample = Some(100);
     options
 }
 
-fn import(base: &Base, options: &Options) -> Manifest {
+pub fn import(base: &Base, options: &Options) -> Manifest {
     imgcalc_data::import(base, options, &()).unwrap().manifest
 }
 
-fn scenes_of_splits(base: &Base, manifest: &Manifest) -> [BTreeSet<u64>; 3] {
+pub fn scenes_of_splits(base: &Base, manifest: &Manifest) -> [BTreeSet<u64>; 3] {
     let names = dataset::load_image_names(base, manifest).unwrap().unwrap();
     let scene = |image: u32| {
         names[image as usize]
@@ -63,7 +63,7 @@ fn groups(base: &Base, manifest: &Manifest) -> usize {
     bytes.chunks(4).collect::<BTreeSet<_>>().len()
 }
 
-fn says(manifest: &Manifest, words: &str) -> bool {
+pub fn says(manifest: &Manifest, words: &str) -> bool {
     manifest.notes.iter().any(|note| note.to_string().contains(words))
 }
 

@@ -15,6 +15,7 @@ mod data_boxes;
 mod data_budget;
 mod data_columns;
 mod data_containers;
+mod data_earlier;
 mod data_folders;
 mod data_idx;
 mod data_import;
