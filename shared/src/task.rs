@@ -31,6 +31,7 @@ mod profile;
 pub(crate) mod round;
 mod speed;
 mod storage;
+mod teach;
 #[cfg(test)]
 mod tests;
 mod train;
@@ -57,6 +58,7 @@ pub use prediction::{Activity, PredictionOutcome, PredictionStep, RoundChoice, T
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
 pub use speed::{BatchTimes, Conditions, Measured, StepCost};
 pub use storage::{ImageBytes, SizesTask, Storage};
+pub use teach::{Features, Taught, TeachStep, TeachTask, Teaching, Unlabelled, Viewer};
 pub use train::{EpochPoint, EpochRange, MirrorLoss, Mirrors, TrainTask, Trained};
 pub use versions::Versions;
 
@@ -98,6 +100,8 @@ pub enum Task {
     Embed(EmbedTask),
     /// Find out which images a trained net gets right.
     Evaluate(EvaluateTask),
+    /// Run the teacher of a tournament.
+    Teach(TeachTask),
     /// Count the bytes that images take in formats and as files.
     Sizes(SizesTask),
     /// Measure the inference times of formats and files in turn.
@@ -152,6 +156,8 @@ pub enum Outcome {
     Embed(Embedded),
     /// Outcome of [`Task::Evaluate`].
     Evaluate(Evaluated),
+    /// Outcome of [`TeachStep::Label`].
+    Taught(Taught),
     /// Outcome of [`Task::Sizes`].
     Sizes {
         /// One row per storage, in the order given in the task.
@@ -190,9 +196,9 @@ pub enum Outcome {
     },
     /// Of [`FasterStep::Teach`].
     Lesson(Lesson),
-    /// Of [`FasterStep::Export`], [`FasterStep::Record`] and [`FasterStep::See`].
+    /// Of [`FasterStep::Export`], [`FasterStep::Record`], [`FasterStep::See`] and [`TeachStep::See`].
     Exported {
-        /// The student's package.
+        /// The student's package, or what was recorded.
         file: ObjectRef,
     },
     /// Of [`FasterStep::Lighten`].
@@ -240,6 +246,7 @@ impl Task {
             Task::Train(task) => task,
             Task::Embed(task) => task,
             Task::Evaluate(task) => task,
+            Task::Teach(task) => task,
             Task::Sizes(task) => task,
             Task::ProfileAlternating(task) => task,
             Task::Score(task) => task,
@@ -264,6 +271,7 @@ impl Task {
             Task::Train(_) => "train",
             Task::Embed(_) => "embed",
             Task::Evaluate(_) => "evaluate",
+            Task::Teach(_) => "teach",
             Task::Sizes(_) => "sizes",
             Task::ProfileAlternating(_) => "profile_alternating",
             Task::Score(_) => "score",
@@ -314,6 +322,7 @@ impl Task {
                 Release::V0_6.when(task.on_source || task.serving.is_some() || task.is_net_only),
                 task.reference_net.as_ref().map_or(Release::Af1066c7, net),
             ]),
+            Task::Teach(_) => Release::V0_6,
             Task::Sizes(task) => storages(&task.storages),
             Task::Proxies(task) => images(task.images).max(net(&task.net)),
             Task::Embed(task) => images(task.images).max(V0_3.when(task.embedding.pictures)),
@@ -394,17 +403,18 @@ impl Task {
         self.has_checkpoints()
             || matches!(
                 self,
-                Task::Model(ModelTask {
-                    step: ModelStep::Faster(
-                        FasterStep::Teach(_)
-                            | FasterStep::TeachScaled(_)
-                            | FasterStep::Record
-                            | FasterStep::See(_)
-                            | FasterStep::Export { .. }
-                            | FasterStep::Lighten { .. }
-                    ),
-                    ..
-                })
+                Task::Teach(_)
+                    | Task::Model(ModelTask {
+                        step: ModelStep::Faster(
+                            FasterStep::Teach(_)
+                                | FasterStep::TeachScaled(_)
+                                | FasterStep::Record
+                                | FasterStep::See(_)
+                                | FasterStep::Export { .. }
+                                | FasterStep::Lighten { .. }
+                        ),
+                        ..
+                    })
             )
     }
 
@@ -446,6 +456,7 @@ impl Outcome {
             }
             Outcome::Lesson(lesson) => vec![("pictures", &lesson.pictures), ("answers", &lesson.answers)],
             Outcome::Exported { file } => vec![("net", file)],
+            Outcome::Taught(taught) => vec![("answers", &taught.answers)],
             Outcome::Lightened(found) => found
                 .int8
                 .iter()
@@ -488,6 +499,7 @@ impl Outcome {
             Outcome::Columns(_)
             | Outcome::Lesson(_)
             | Outcome::Exported { .. }
+            | Outcome::Taught(_)
             | Outcome::Lightened(_)
             | Outcome::StepCosts { .. }
             | Outcome::Measured(_)

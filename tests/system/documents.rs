@@ -395,8 +395,10 @@ fn the_reference_lists_exactly_the_fields_of_a_spec() {
     }
     assert!(fields.contains_key("search.hyper.algorithm.eta"), "{fields:?}");
 
-    let reference = root().join("docs/reference/spec.md");
-    let text = std::fs::read_to_string(&reference).expect("there is a reference");
+    let page = |name| {
+        std::fs::read_to_string(root().join("docs/reference").join(name)).expect("there is a reference")
+    };
+    let text = ["spec.md", "spec-searches.md"].map(page).concat();
     let (mut table, mut in_fields) = (String::new(), false);
     let mut rows: BTreeMap<String, &str> = BTreeMap::new();
     for line in text.lines() {

@@ -17,6 +17,7 @@ mod figures;
 mod group;
 mod hub_nets;
 mod kills;
+mod learning;
 mod main_job;
 mod migrate;
 mod models;

@@ -75,6 +75,7 @@ fn stage_of(task: &Task) -> Stage<'_> {
         | Task::Train(_)
         | Task::Embed(_)
         | Task::Evaluate(_)
+        | Task::Teach(_)
         | Task::Score(_)
         | Task::Table(_) => Stage::Trainer,
     }

@@ -61,7 +61,7 @@ pub struct PoolSpec {
     #[serde(default)]
     env: BTreeMap<String, String>,
     /// Hardware class of its workers. If missing, the first worker reports it.
-    pub(super) hardware: Option<String>,
+    pub hardware: Option<String>,
     /// GPU hours that its workers may spend on tasks.
     pub(super) hours: Option<f64>,
     /// What one worker costs per hour, whether it works, starts or waits.

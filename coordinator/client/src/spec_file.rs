@@ -5,12 +5,13 @@ use crate::job_spec::JobSpec;
 use anyhow::{Context, anyhow, bail};
 use imgcalc_data::{Base, dataset, local_files, nets};
 use imgcalc_planning::budget::Limit;
+use imgcalc_planning::methods::tournament::settings::{DINO, SourcesToLearn};
 use imgcalc_planning::spec::{DatasetFacts, FasterFacts, Spec, StartSpec, Surroundings};
 use imgcalc_program::{arguments, note};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::model::outputs_of;
-use imgcalc_shared::net::{WeightsFacts, fetched_name, weights_name_key};
+use imgcalc_shared::net::{WeightsFacts, fetched_name, script_name_key, weights_name_key};
 use imgcalc_shared::task::Failure;
 use imgcalc_shared::training::Net;
 use std::path::Path;
@@ -180,7 +181,33 @@ pub fn surroundings(
         script,
         weights,
         shelf: shelf(file)?,
+        sources: sources_to_learn(file)?,
     })
+}
+
+fn sources_to_learn(file: &SpecFile) -> anyhow::Result<SourcesToLearn> {
+    let search = &file.spec.search;
+    let stored = |base: &Base, name: &str| {
+        let exists = base.exists(&script_name_key(name))?;
+        exists.then(|| nets::script_by_name(base, name)).transpose()
+    };
+    let images = |base: &Base, name: &str| Ok(DatasetFacts::from(&dataset::load_by_name(base, name)?));
+    let mut sources = SourcesToLearn::default();
+    if file.spec.allows_dino() {
+        sources.teacher = find(file, "search.shelf", &fetched_name("teacher", DINO), stored)?;
+    }
+    if let Some(name) = &search.unlabelled {
+        sources.unlabelled = Some(find(file, "search.unlabelled", name, images)?);
+    }
+    if let Some(previous) = &search.previous {
+        sources.previous = Some(find(
+            file,
+            "search.previous.weights",
+            &previous.weights,
+            nets::weights_by_name,
+        )?);
+    }
+    Ok(sources)
 }
 
 /// The weights of the shelf that the base has. A store that cannot be reached is no reason to search without them.

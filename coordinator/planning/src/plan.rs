@@ -268,6 +268,7 @@ pub(crate) fn training_of_spec(build: &Build, input: Input, batch: Option<u32>) 
         range: None,
         mix: Vec::new(),
         lessons: None,
+        teaching: None,
     }
 }
 

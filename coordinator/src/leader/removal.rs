@@ -151,6 +151,7 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Train(_)
         | Task::Embed(_)
         | Task::Evaluate(_)
+        | Task::Teach(_)
         | Task::Sizes(_)
         | Task::Model(_)
         | Task::Convert(_)

@@ -34,11 +34,13 @@ impl Removal {
         }
         let all = state.searches();
         let (gone, rest): (Vec<_>, Vec<_>) = all.partition(|(id, _)| builds.contains(id));
-        let datasets: BTreeSet<Digest> = gone.iter().map(|(_, build)| build.dataset).collect();
+        let datasets: BTreeSet<Digest> = gone.iter().flat_map(|(_, build)| build.datasets()).collect();
         let planned = |build: &Build| plan(build, state).tasks.into_iter().map(|planned| planned.id);
         let own: BTreeSet<TaskId> = gone.iter().flat_map(|(_, build)| planned(build)).collect();
         // Deriving a plan takes a while. Builds on other datasets share only profiles, which are small.
-        let related = rest.iter().filter(|(_, build)| datasets.contains(&build.dataset));
+        let related = rest
+            .iter()
+            .filter(|(_, build)| build.datasets().any(|dataset| datasets.contains(&dataset)));
         let starts = rest.iter().filter_map(|(_, build)| build.start.parent());
         let others: BTreeSet<TaskId> = related
             .flat_map(|(_, build)| planned(build))
@@ -118,7 +120,8 @@ pub fn needs(state: &State) -> Needs {
         trainings: trainings.map(|(id, record)| (*id, training(record))).collect(),
         columns,
         busy: running
-            .filter_map(|state| Some(state.build.search()?.dataset))
+            .filter_map(|state| state.build.search())
+            .flat_map(Build::datasets)
             .collect(),
     }
 }
@@ -156,6 +159,7 @@ pub fn build_needs(id: &BuildId, build: &Build) -> BuildNeeds {
                 }),
         )
         .flatten()
+        .chain(build.tournament.iter().flat_map(|tournament| tournament.uses()))
         .collect(),
     }
 }

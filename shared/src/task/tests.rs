@@ -66,6 +66,7 @@ fn the_outcome_of_a_training_needs_a_valid_curve_up_to_its_last_epoch() {
         range,
         mix: Vec::new(),
         lessons: None,
+        teaching: None,
     };
     let object = ObjectRef {
         key: "w".into(),

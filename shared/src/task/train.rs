@@ -38,6 +38,9 @@ pub struct TrainTask {
     /// What a student learns from. `input` is then a prefix of their format, and `images` only counts them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lessons: Option<Box<super::Lessons>>,
+    /// What the winner of a tournament learns beside the labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub teaching: Option<Box<super::Teaching>>,
 }
 
 /// Consecutive epochs of a training, which pauses at the end of the range.
@@ -150,6 +153,24 @@ impl TrainTask {
         self.range.map_or(self.hyper.epochs, |range| range.until)
     }
 
+    /// The images that it may train on: the training images, and any validation images and unlabelled images that join them.
+    pub fn distinct_images(&self) -> u32 {
+        let joined = self
+            .hyper
+            .tuning_steps()
+            .map_or(0, |piece| piece.validation_images);
+        let unlabelled = self.unlabelled().map_or(0, |unlabelled| unlabelled.images);
+        self.images
+            .train
+            .saturating_add(joined)
+            .saturating_add(unlabelled)
+    }
+
+    /// The images that only a teacher has labelled.
+    pub fn unlabelled(&self) -> Option<super::Unlabelled> {
+        self.teaching.as_ref()?.unlabelled
+    }
+
     /// The images that it trains on, counted once for each time that it does.
     pub fn images_seen(&self) -> u64 {
         match self.hyper.tuning {
@@ -157,8 +178,7 @@ impl TrainTask {
             Some(Tuning::Head) => self.images.train.into(),
             Some(Tuning::Mirrors) => 0,
             Some(Tuning::Steps(piece)) => {
-                let images = self.images.train.saturating_add(piece.validation_images);
-                u64::from(piece.steps) * u64::from(self.hyper.batch_size.min(images))
+                u64::from(piece.steps) * u64::from(self.hyper.batch_size.min(self.distinct_images()))
             }
         }
     }

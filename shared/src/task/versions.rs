@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 18] = [
+const CURRENT: [(&str, u32); 19] = [
     ("columns", 1),
     ("conversion", 1),
     ("convert", 1),
@@ -20,6 +20,7 @@ const CURRENT: [(&str, u32); 18] = [
     ("score", 1),
     ("sizes", 1),
     ("table", 1),
+    ("teach", 1),
     ("profile_execute", 2),
     ("profile_files", 3),
     ("profile_training", 2),

@@ -195,6 +195,7 @@ pub fn surroundings(base: &Path, side: u32, classes: u32, splits: Splits) -> Sur
         script: None,
         weights: None,
         shelf: Vec::new(),
+        sources: Default::default(),
         model: None,
     }
 }

@@ -95,6 +95,7 @@ impl Training {
             range: None,
             mix: Vec::new(),
             lessons: None,
+            teaching: None,
         });
         let attempt = Attempt {
             token: 1,

@@ -4,7 +4,7 @@ use imgcalc_shared::net::{self, Variable};
 use imgcalc_shared::training::{InputShape, Net, Normalisation};
 use tch::{Device, Kind, Tensor};
 
-use crate::data::{Input, Planes};
+use crate::data::{Blocks, Input, Planes};
 use crate::detector::numbers;
 use crate::evaluate::{ALL, for_each_batch};
 use crate::net::{Network, Values};
@@ -65,20 +65,13 @@ impl Head {
         let width = self.weight.shape[1];
         let mut all = Vec::new();
         for part in features {
-            let ((), mut values) = container::read(MAGIC, part.as_ref())
-                .map_err(|why| why.of("the features", EngineError::BadData))?;
-            let own = values
-                .remove(ARRAY)
-                .filter(|(shape, _)| shape.get(1) == Some(&width));
-            all.extend(
-                own.ok_or_else(|| EngineError::BadData("the features are those of another net".into()))?
-                    .1,
-            );
-        }
-        if !all.iter().all(|feature| feature.is_finite()) {
-            return Err(EngineError::BadData(
-                "the frozen net's features are not finite".into(),
-            ));
+            let rows = Rows::from_bytes(part.as_ref())?;
+            if rows.width as i64 != width {
+                return Err(EngineError::BadData(
+                    "the features are those of another net".into(),
+                ));
+            }
+            all.extend(rows.values);
         }
         let mut layer = learn(Examples {
             probabilities: targets.first(all.len() as i64 / width)?,
@@ -101,18 +94,98 @@ pub fn features(
     normalisation: &Normalisation,
     planes: &Planes,
 ) -> Result<Vec<u8>, EngineError> {
-    let shape = planes.shape();
-    let Some((network, width)) = frozen(definition, weights, shape)? else {
+    let Some(net) = FrozenNet::new(
+        definition,
+        weights,
+        normalisation,
+        planes.shape(),
+        planes.blocks(),
+    )?
+    else {
         return Ok(Vec::new());
     };
-    let input = Input::normalised(normalisation, planes.blocks(), shape, device::device())?;
-    let mut all = Vec::new();
-    for_each_batch(&network, &input, planes, ALL, |features, _| {
-        all.extend(numbers(features)?);
-        Ok(())
-    })?;
-    let values = Values::from([(ARRAY.into(), (vec![planes.len() as i64, width.into()], all))]);
-    container::write(MAGIC, &(), &values).map_err(EngineError::BadData)
+    let rows = Rows {
+        width: net.width(),
+        values: net.features(planes)?,
+    };
+    rows.into_bytes()
+}
+
+/// A net without its head, for pictures of one shape.
+pub struct FrozenNet {
+    network: Network,
+    input: Input,
+    width: u16,
+}
+
+impl FrozenNet {
+    /// `None` for `weights` takes a script's own. Returns `None` if the head is not one linear layer.
+    pub fn new(
+        definition: &Definition,
+        weights: Option<&[u8]>,
+        normalisation: &Normalisation,
+        shape: InputShape,
+        blocks: Blocks,
+    ) -> Result<Option<FrozenNet>, EngineError> {
+        let Some((network, width)) = frozen(definition, weights, shape)? else {
+            return Ok(None);
+        };
+        let input = Input::normalised(normalisation, blocks, shape, device::device())?;
+        Ok(Some(FrozenNet {
+            network,
+            input,
+            width,
+        }))
+    }
+
+    /// The number of features of an image.
+    pub fn width(&self) -> usize {
+        self.width.into()
+    }
+
+    /// Images × features.
+    pub fn features(&self, planes: &Planes) -> Result<Vec<f32>, EngineError> {
+        let mut all = Vec::new();
+        for_each_batch(&self.network, &self.input, planes, ALL, |features, _| {
+            all.extend(numbers(features)?);
+            Ok(())
+        })?;
+        Ok(all)
+    }
+}
+
+/// A row of numbers for each image: its features, or a teacher's probabilities.
+#[derive(Default)]
+pub struct Rows {
+    /// The numbers in a row.
+    pub width: usize,
+    pub values: Vec<f32>,
+}
+
+impl Rows {
+    pub fn into_bytes(self) -> Result<Vec<u8>, EngineError> {
+        let shape = vec![(self.values.len() / self.width.max(1)) as i64, self.width as i64];
+        let values = Values::from([(ARRAY.into(), (shape, self.values))]);
+        container::write(MAGIC, &(), &values).map_err(EngineError::BadData)
+    }
+
+    /// Refuses numbers that are not finite.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Rows, EngineError> {
+        let ((), mut arrays) =
+            container::read(MAGIC, bytes).map_err(|why| why.of("the features", EngineError::BadData))?;
+        let array = arrays.remove(ARRAY).filter(|(shape, _)| shape.len() == 2);
+        let (shape, values) =
+            array.ok_or_else(|| EngineError::BadData("the features have no rows".into()))?;
+        if !values.iter().all(|value| value.is_finite()) {
+            return Err(EngineError::BadData(
+                "the frozen net's features are not finite".into(),
+            ));
+        }
+        Ok(Rows {
+            width: shape[1] as usize,
+            values,
+        })
+    }
 }
 
 /// The net with the identity as its head, so that it gives its features, and their number. `None` if it has no [`Head`].
@@ -146,6 +219,9 @@ pub(crate) fn frozen(
 
 /// The values in a file of weights for colour. A net for grey pictures adds up those of the three colours, as if they were equal.
 pub(crate) fn pretrained(file: &[u8], net: &Net, network: &Network) -> Result<Values, EngineError> {
+    if let Some(values) = weights::for_other_classes(file, net, network)? {
+        return Ok(values);
+    }
     let first = &network.variables()[0];
     let (&[_, 1, rows, columns], Some(classes)) = (&first.shape[..], network.classes) else {
         return Ok(weights::read_file(file, net, network.variables(), 0)?.values);

@@ -36,7 +36,7 @@ pub use device::{
 pub use embed::embed;
 pub use error::EngineError;
 pub use evaluate::{Predictor, predict};
-pub use head::{Examples, Linear, features};
+pub use head::{Examples, FrozenNet, Linear, Rows, features};
 pub use measure::{Clock, Execution, execute_times, pixel_transfer_times, transfer_times};
 pub use native::exit;
 pub use net::{Definition, ScriptCheck, parameters};

@@ -185,6 +185,12 @@ fn fill(
             read.check_representation(&hyper.representation)?;
             run.network.fill(&read.values)
         }
+        Init::File(bytes)
+            if hyper.tuning.is_some()
+                && let Some(values) = weights::for_other_classes(bytes, net, &run.network)? =>
+        {
+            run.network.fill(&values)
+        }
         // The nets of the shelf are for colour.
         Init::File(bytes)
             if hyper.tuning.is_some() && channels == 1 && !matches!(net, Net::Torchscript { .. }) =>

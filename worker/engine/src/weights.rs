@@ -7,7 +7,7 @@ mod select;
 use crate::EngineError;
 use crate::container::{self, Refusal};
 use crate::data::Standardisation;
-use crate::net::{Network, Values};
+use crate::net::{Network, Values, seeded};
 use imgcalc_shared::net::Variable;
 use imgcalc_shared::training::{Net, Normalisation, Representation};
 use serde::{Deserialize, Serialize};
@@ -113,6 +113,31 @@ pub(crate) fn read(
         })
     };
     read().map_err(Refusal::of_weights)
+}
+
+/// Trained weights of this same net, for a network that may have other classes. An array whose first side has changed starts anew.
+/// `None` for any other file.
+pub(crate) fn for_other_classes(
+    bytes: &[u8],
+    net: &Net,
+    network: &Network,
+) -> Result<Option<Values>, EngineError> {
+    if !container::is_sealed(bytes) {
+        return Ok(None);
+    }
+    let (body, mut stored) = container::read::<Body>(MAGIC, bytes).map_err(Refusal::of_weights)?;
+    let value = |variable: &Variable| {
+        let (shape, numbers) = stored.remove(&variable.name)?;
+        let is_resized = shape.get(1..) == variable.shape.get(1..);
+        let numbers = if shape == variable.shape {
+            numbers
+        } else {
+            is_resized.then(|| seeded(variable, 0))?
+        };
+        Some((variable.name.clone(), (variable.shape.clone(), numbers)))
+    };
+    let values: Option<Values> = network.variables().iter().map(value).collect();
+    Ok(values.filter(|_| body.net == *net))
 }
 
 pub(crate) fn put_input(values: &mut Values, input: &Standardisation) {

@@ -82,6 +82,7 @@ fn train_on(
         range: None,
         mix: Vec::new(),
         lessons: None,
+        teaching: None,
     });
     let attempt = Attempt {
         token: 1,

@@ -15,6 +15,7 @@ mod steps;
 pub(crate) mod stored;
 mod student;
 mod supernet;
+mod teach;
 pub(crate) mod train;
 
 use imgcalc_data::{Base, dataset};
@@ -100,6 +101,25 @@ impl Context {
             .hyper
             .tuning_steps()
             .map_or(0, |piece| piece.validation_images);
+        if let Some(teaching) = &task.teaching {
+            // Only the other splits are taken from these.
+            let images = Subset {
+                train: 1,
+                ..task.images
+            };
+            self.images.clear();
+            let (mut feeds, shared) = self.feeds(&task.dataset, images, task.input, task.hyper.window_mib)?;
+            let known = known_dataset(&mut self.dataset, &self.base, &task.dataset)?;
+            feeds.train = train::teaching::feed(
+                &self.base,
+                known,
+                (task, teaching),
+                joined,
+                feeds.window_bytes,
+                &shared,
+            )?;
+            return Ok((feeds, shared));
+        }
         let (mut feeds, shared) = self.feeds_with(
             &task.dataset,
             (task.images, joined),
@@ -245,6 +265,7 @@ fn run_once(
         Task::Train(task) => train::run(task, id, attempt, context, observer),
         Task::Embed(task) => embed::run(task, id, attempt, context, observer),
         Task::Evaluate(task) => evaluate::run(&context.base, task, attempt, observer),
+        Task::Teach(task) => teach::run(&context.base, task, id, attempt, observer),
         Task::Score(task) => design::score(&context.base, task, attempt, observer),
         Task::Table(task) => design::learn(&context.base, task, attempt, observer),
         Task::Model(

@@ -34,7 +34,7 @@ pub(crate) fn say_replaced(name: &str, replaced: Option<&Replaced>, base: &Base)
     let appended = (*appended > 0).then(|| format!(", {appended} of them appended"));
     imgcalc_program::note!(
         "warning: the source or the options differ from those of the dataset that was called {name}. That one, with {images} images{}, \
-         is kept as {former}; its columns and results do not apply to the new one, but students that learned from it need it. To delete it:\n  imgcalc rm dataset {former} --base {}",
+         is kept as {former}; its columns and results do not apply to the new one, but students and searches that build on it need it. To delete it:\n  imgcalc rm dataset {former} --base {}",
         appended.unwrap_or_default(),
         imgcalc_cluster::quoted(base.url())
     );

@@ -127,7 +127,7 @@ impl SourceArgs {
 }
 
 /// A path on this machine, or the URL of a place in an object store.
-fn place(text: OsString) -> Result<PathBuf, String> {
+pub(crate) fn place(text: OsString) -> Result<PathBuf, String> {
     arguments::local(&text).or_else(|why| {
         let url = text.to_str().ok_or(why)?;
         arguments::base(url, "".as_ref()).map(|location| location.to_string().into())

@@ -4,9 +4,12 @@ use crate::run::worker_program;
 use crate::show::output::Exit;
 use imgcalc_client::spec_file::SpecFile;
 use imgcalc_data::{Base, nets};
+use imgcalc_planning::budget::Limit;
+use imgcalc_planning::methods::tournament::settings::{DINO, DINO_SIDE};
 use imgcalc_program::{note, printable};
-use imgcalc_shared::net::WeightsFacts;
+use imgcalc_shared::format::Size;
 pub(crate) use imgcalc_shared::net::fetched_name as name_of;
+use imgcalc_shared::net::{SCRIPT_SIDE_MAX, ScriptFacts, WeightsFacts};
 use imgcalc_shared::training::Net;
 use std::path::Path;
 use std::process::Stdio;
@@ -16,6 +19,8 @@ pub(crate) const CHEAP: &str = "timm/mobilenetv4_conv_small.e2400_r224_in1k";
 
 /// After this many failed downloads in a row, the Hub counts as unreachable.
 const FAILURES_MAX: usize = 2;
+/// The least budget for which the teacher is fetched without unlabelled images.
+const TEACHER_BUDGET_SECONDS: f64 = 1_800.0;
 
 /// Under the name that [`name_of`] gives. `advice` follows the note of a download.
 pub(crate) fn add_weights(
@@ -42,6 +47,26 @@ pub(crate) fn add_weights(
         ("net", serde_json::to_string(net)?),
     ];
     worker_program::ask_with(stderr, "add-weights", options, Path::new(source))
+}
+
+/// Converting it takes about a minute, so it is left out where the budget could hardly pay for running it.
+fn add_teacher(file: &SpecFile, base: &Base) -> anyhow::Result<()> {
+    let is_ample = |budget: Limit| budget.is_money() || budget.amount >= TEACHER_BUDGET_SECONDS;
+    let is_of_use = file.spec.search.unlabelled.is_some() || file.spec.budget.is_some_and(is_ample);
+    let name = name_of("teacher", DINO);
+    if !file.spec.allows_dino() || !is_of_use || nets::script_by_name(base, &name).is_ok() {
+        return Ok(());
+    }
+    note!("getting the teacher {DINO}; a --shelf of your own does without it");
+    match add_script(base, DINO, name, Size::square(DINO_SIDE), Stdio::piped()) {
+        Err(why) if why.is::<Exit>() => return Err(why),
+        Err(why) => note!(
+            "the teacher is a net of the shelf instead: {}",
+            printable(format!("{why:#}"))
+        ),
+        Ok(_) => {}
+    }
+    Ok(())
 }
 
 /// Puts the weights for a spec's tournament into its base. The search does without those that cannot be had, and says so.
@@ -73,6 +98,9 @@ pub(crate) fn add_shelf(file: &SpecFile) -> anyhow::Result<()> {
             None => missing.push(whole.title()),
         }
     }
+    if failures < FAILURES_MAX {
+        add_teacher(file, &base)?;
+    }
     if let Some(cause) = cause {
         note!(
             "warning: the search goes on without {}, whose weights cannot be had: {}",
@@ -81,4 +109,28 @@ pub(crate) fn add_shelf(file: &SpecFile) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Puts a net into the base, unless a download with large enough pictures is there already.
+pub(crate) fn add_script(
+    base: &Base,
+    source: &str,
+    name: String,
+    size: Size,
+    stderr: Stdio,
+) -> anyhow::Result<ScriptFacts> {
+    let side = size.height.max(size.width).min(SCRIPT_SIDE_MAX.into());
+    if let Ok(facts) = nets::script_by_name(base, &name)
+        && !Path::new(source).exists()
+        && facts.sides.last().is_some_and(|run| u32::from(run.last) >= side)
+    {
+        return Ok(facts);
+    }
+    let options = [
+        ("base", base.url().into()),
+        ("name", name),
+        ("side-max", side.to_string()),
+        ("seconds-max", "300".into()),
+    ];
+    worker_program::ask_with(stderr, "add-net", options, Path::new(source))
 }

@@ -53,6 +53,14 @@ fn entrants(standings: &Standings) -> String {
             (true, true) => "gentle",
             (true, false) => "thorough",
         };
+        let training = match one.branch {
+            Some(branch) => format!(
+                "{training} branch: rate × {:.2}, augmentation {:.2}",
+                branch.rate_share, branch.augmentation
+            ),
+            None if one.images_seen > 0 => training.into(),
+            None => String::new(),
+        };
         let rungs = one
             .rung_accuracies
             .iter()
@@ -61,7 +69,7 @@ fn entrants(standings: &Standings) -> String {
             one.net.title(),
             format!("{}×{}", one.size.height, one.size.width),
             units::time(one.time_us),
-            if one.images_seen > 0 { training } else { "" }.into(),
+            training,
             one.head_accuracy
                 .map_or(String::new(), |accuracy| percent(Some(accuracy))),
             Vec::from_iter(rungs).join(", "),

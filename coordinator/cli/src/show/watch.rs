@@ -155,6 +155,13 @@ impl Watch {
             if let Outcome::Table { table } = outcome {
                 self.say(&format!("{}: {table}", planned.task));
             }
+            if let Outcome::Taught(taught) = outcome {
+                self.say(&format!(
+                    "{}: validation accuracy {}",
+                    planned.task,
+                    percent(Some(taught.accuracy))
+                ));
+            }
             if let Outcome::Train(trained) = outcome {
                 // The shared net is validated on plain pixels, which says little about its score on any format.
                 // A link of a tournament's chain is checked on very few images, and scored afterwards.

@@ -4,7 +4,7 @@ use super::Summary;
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
 use imgcalc_planning::explore::BestSoFar;
-use imgcalc_planning::methods::tournament::findings::{Link, Standings};
+use imgcalc_planning::methods::tournament::findings::{EarlyEnd, Link, Standings, UnlabelledUse};
 
 /// A lead over guessing from this size on is within chance only on very few images.
 const WIDE_LEAD: f64 = 0.2;
@@ -74,6 +74,7 @@ pub(super) fn add(lead: &mut Summary, found: &Confirmation, standings: &Standing
     if found.winner != Winner::Reference && !found.is_useless() {
         add_chain(lead, found, standings);
     }
+    add_learning(lead, standings);
     if !standings.missing_nets.is_empty() {
         lead.warnings.push(format!(
             "{} did not compete, because the weights could not be had when the search began. With access to the Hugging Face Hub, \
@@ -86,6 +87,81 @@ pub(super) fn add(lead: &mut Summary, found: &Confirmation, standings: &Standing
             "These augmentations cost accuracy in a test, and were left out: {}.",
             standings.harmful.join(", ")
         ));
+    }
+}
+
+/// Says what the winner has learned from beside the labels, and why the search has ended early.
+fn add_learning(lead: &mut Summary, standings: &Standings) {
+    let mut sentences = Vec::new();
+    if let Some(previous) = &standings.previous {
+        let build = &previous.build;
+        if previous.has_won {
+            sentences.push(format!("The net goes on from the winner of {build}."));
+        } else if previous.has_entered {
+            sentences.push(format!("The winner of {build} competed, and lost."));
+        } else {
+            lead.warnings.push(format!("The winner of {build} was not used, because it misses the time limit or could not be trained."));
+        }
+    }
+    let teacher = standings.teacher.as_ref();
+    if let Some(teacher) = teacher {
+        let (accuracy, images, split) = match teacher.test_accuracy {
+            Some(accuracy) => (accuracy, teacher.test_images, "of the unseen"),
+            None => (teacher.accuracy, teacher.validation_images, "validation"),
+        };
+        let used = match (teacher.is_learned_from, standings.unlabelled) {
+            (true, None) => " The winner has learned from it.",
+            (false, None) => {
+                " It was not clearly better than the winner's short training, so it taught nothing."
+            }
+            (_, Some(_)) => "",
+        };
+        sentences.push(format!(
+            "Without a time limit, the teacher scores {} on {} {split} images. It is {}, frozen, with a fitted head.{used}",
+            percent(Some(accuracy)),
+            grouped(images.into()),
+            teacher.net
+        ));
+    }
+    match standings.unlabelled {
+        Some(UnlabelledUse { are_labels_rejected: true, .. }) => lead.warnings.push(
+            "No unlabelled image was used, because the teacher's labels were clearly worse than the winner's own answers.".into(),
+        ),
+        Some(UnlabelledUse { used: 0, .. }) => lead.warnings.push(
+            "No unlabelled image was used: the budget did not pay for it, or that training did not help. A larger --budget continues.".into(),
+        ),
+        Some(UnlabelledUse { available, used, .. }) => {
+            let labeller = match teacher.filter(|teacher| teacher.is_learned_from) {
+                Some(_) => "The teacher labelled them, together with the winner",
+                None => "The winner labelled them itself, as its own teacher",
+            };
+            let rest = if used < available { " A larger --budget uses more." } else { "" };
+            sentences.push(format!(
+                "The winner has also learned from {} of the {} unlabelled images. {labeller}.{rest}",
+                grouped(used.into()),
+                grouped(available.into())
+            ));
+        }
+        None => {}
+    }
+    if let Some(unspent) = standings.unspent {
+        let reason = match unspent.reason {
+            EarlyEnd::NoGain => "more training no longer improved the winner",
+            EarlyEnd::NoErrors => "the winner got every validation image right",
+            EarlyEnd::TooFewErrors => "the validation images are too few to show a gain from more training",
+            EarlyEnd::Epochs => "the winner has had all of search.joint.epochs",
+        };
+        let amount = if unspent.amount.is_money() {
+            unspent.amount.to_string()
+        } else {
+            units::duration(unspent.amount.amount)
+        };
+        sentences.push(format!(
+            "The search left about {amount} of its budget unspent, because {reason}."
+        ));
+    }
+    for sentence in sentences {
+        lead.headline += &format!(" {sentence}");
     }
 }
 

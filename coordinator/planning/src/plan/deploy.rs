@@ -47,6 +47,7 @@ pub(crate) fn plan(draft: &mut Draft, searched: Result<(), Pending>) -> Result<(
             range: None,
             mix: Vec::new(),
             lessons: None,
+            teaching: None,
         });
         let wanted = draft.want_after(Some(columns), task, Stage::Final);
         have_ended &= wanted.has_ended();

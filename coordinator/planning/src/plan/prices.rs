@@ -329,6 +329,10 @@ impl Prices {
             Task::Evaluate(task) => {
                 inference(&task.net, task.input.area_share(size), task.images.total().into())
             }
+            Task::Teach(teach) => match teach.viewer() {
+                Some(viewer) => inference(&viewer.net, 3.0 * task.cost(size), teach.images_seen().into()),
+                None => (Activity::Other, None, 0.0),
+            },
             Task::Score(task) => {
                 let images = task.shared.images.validation + task.shared.calibration;
                 inference(&task.shared.net, task.input.area_share(size), images.into())

@@ -82,6 +82,8 @@ pub struct Surroundings {
     pub weights: Option<WeightsFacts>,
     /// The weights of [`Spec::shelf`] that the base has.
     pub shelf: Vec<WeightsFacts>,
+    /// What else a tournament learns from.
+    pub sources: crate::methods::tournament::settings::SourcesToLearn,
     /// The model that the spec names, if any.
     pub model: Option<ModelFacts>,
     pub faster: super::FasterFacts,

@@ -1,6 +1,7 @@
 //! `[search]`: searches over nets and hyper-parameters, each on one format.
 
 use super::Spec;
+use crate::methods::tournament::settings::Previous;
 use crate::search::{
     Algorithm, Budget, Epochs, Hours, HyperSearch, JointSearch, NetAlgorithm, NetSearch, NetSpace,
     PARALLEL_MAX, Parameters, Search,
@@ -27,6 +28,12 @@ pub struct SearchSpec {
     /// The pretrained nets that compete in a tournament. Default: all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shelf: Option<Vec<WholeNet>>,
+    /// A dataset without labels, whose images the winner of a tournament learns from too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unlabelled: Option<String>,
+    /// The winner of an earlier search, from which a tournament starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Previous<String>>,
 }
 
 /// `[search.nets]`.

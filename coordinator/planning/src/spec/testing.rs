@@ -31,6 +31,7 @@ pub(crate) fn surroundings(side: u32) -> Surroundings {
         script: None,
         weights: None,
         shelf: Vec::new(),
+        sources: Default::default(),
         model: None,
     }
 }

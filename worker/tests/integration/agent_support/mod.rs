@@ -87,6 +87,7 @@ impl World {
             range: None,
             mix: Vec::new(),
             lessons: None,
+            teaching: None,
         })
     }
 

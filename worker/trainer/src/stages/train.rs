@@ -2,11 +2,12 @@
 
 pub(super) mod checkpoints;
 mod companions;
-mod head;
+pub(super) mod head;
 mod images;
 mod keys;
 pub(super) mod lessons;
 mod stream;
+pub(super) mod teaching;
 
 use super::{Attempt, Context, Observer, Progress};
 use bytes::Bytes;
@@ -84,15 +85,11 @@ pub(super) fn run(
             Some(Tuning::Steps(_)) | None => {}
         }
         if let Some(lessons) = task.lessons.as_ref().filter(|_| !features.is_empty()) {
-            let weights = match first()? {
-                First::Scratch => None,
-                First::Weights(bytes) | First::File(bytes) | First::State(bytes) => Some(bytes),
-            };
             return Ok(imgcalc_engine::fit_head(
                 &net,
                 hyper,
                 &mut feeds,
-                weights.as_deref(),
+                first()?.bytes(),
                 &features,
                 |examples| head::fit(examples, lessons),
             )?);
@@ -215,7 +212,7 @@ fn train_at(
 }
 
 /// The starting point of a training, with the bytes it needs.
-enum First {
+pub(super) enum First {
     Scratch,
     Weights(Bytes),
     File(Bytes),
@@ -223,6 +220,13 @@ enum First {
 }
 
 impl First {
+    pub(super) fn bytes(&self) -> Option<&[u8]> {
+        match self {
+            First::Scratch => None,
+            First::Weights(bytes) | First::File(bytes) | First::State(bytes) => Some(bytes),
+        }
+    }
+
     fn init(&self) -> Init<'_> {
         match self {
             First::Scratch => Init::Scratch,
@@ -233,7 +237,7 @@ impl First {
     }
 }
 
-fn first_weights(base: &Base, start: &Start, attempt: Attempt) -> Result<First, Failure> {
+pub(super) fn first_weights(base: &Base, start: &Start, attempt: Attempt) -> Result<First, Failure> {
     match (start, attempt.weights) {
         (Start::Scratch, _) => Ok(First::Scratch),
         (Start::File(digest), _) => nets::load_weights(base, digest).map(First::File),

@@ -4,12 +4,15 @@
 mod budget;
 mod detector;
 mod duration;
+mod earlier;
+mod expected;
 mod faster;
 mod model;
 mod name;
 mod net;
 mod proof;
 mod reference;
+mod sample;
 mod site;
 mod spec;
 mod tournament;
@@ -31,16 +34,16 @@ use imgcalc_data::files::avif;
 use imgcalc_data::import::{Survey, survey};
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::budget::Limit;
-use imgcalc_planning::confirm::{Goal, USUAL_SIDE};
+use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::search::JointSearch;
 use imgcalc_planning::time_budget::TimeBudget;
 
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::dataset::{Splits, Truth};
-use imgcalc_shared::digest::Digest;
+use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::format::Size;
 
+use expected::{expected, usual_size};
 use net::Named;
 use site::Site;
 use spec::Recipe;
@@ -78,7 +81,7 @@ pub(crate) struct Args {
     size: Option<Size>,
     /// Use at most this many images from each of the source's splits.
     ///
-    /// [default: 10,000, or 20 a class if that is more; with --time, up to 50,000 small images; twice as many
+    /// [default: 10,000, or 20 a class if that is more; with --time, as many more as --budget can use; twice as many
     /// if the source has no test images; with --model, 5,000 in all, unless students learn from them].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
@@ -120,7 +123,10 @@ pub(crate) struct Args {
     #[command(flatten)]
     tournament: tournament::TournamentArgs,
     /// Pretrained weights, as for `imgcalc weights add`, or `none` [default: the net's ImageNet weights, if it has any].
-    #[arg(long, value_name = "FILE")]
+    ///
+    /// With --time, it may instead name an earlier build. The search then starts from that winner, also with new classes, and none of
+    /// its training images is tested on.
+    #[arg(long, value_name = "FILE|BUILD")]
     weights: Option<String>,
     /// Epochs of the first trainings [default: enough to see 16,000 images, from 4 to 30; at least 20 without weights].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -149,6 +155,8 @@ pub(crate) struct Args {
     /// Whether the images are sampled and divided for a tournament.
     #[arg(skip)]
     is_for_tournament: bool,
+    #[arg(skip)]
+    earlier: earlier::Earlier,
     /// Import the images and write the spec, but do not build it.
     #[arg(long, conflicts_with = "json")]
     spec_only: bool,
@@ -171,6 +179,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     }
     arguments.choose_name(target).await?;
     arguments.is_for_tournament = arguments.is_tournament(target).await?;
+    arguments.find_earlier(target).await?;
     let fleet = block_in_place(|| arguments.fleet(target))?;
     let spec = block_in_place(|| match &arguments.model {
         Some(place) => arguments.prepare_for_model(place, data_dir),
@@ -286,8 +295,13 @@ impl Args {
             .boxes
             .map_or(usual_size(found.size), |boxes| detector::size(found.size, boxes));
         let size = self.size.unwrap_or(usual);
-        options.limit = self.sample(&mut found, size);
-        options.keeps_rare_classes = self.is_for_tournament && options.limit.is_some();
+        if !self.is_for_tournament {
+            options.limit = self.sample(&mut found);
+        }
+        ensure!(
+            found.boxes.is_none() || self.tournament.unlabelled.is_none(),
+            "the images have boxes, but --unlabelled helps only a classifier"
+        );
         if only_trains {
             reference::prepare_import(&mut options, &found, size, &self.net)?;
         }
@@ -318,6 +332,8 @@ impl Args {
             epochs: self.epochs,
             only_trains,
             shelf: self.tournament.shelf.clone().map(|shelf| shelf.0),
+            unlabelled: None,
+            previous: None,
             seed: self.tournament.seed,
             batch: self.speed.batch.filter(|_| self.time.is_some()),
             lose: self.lose(),
@@ -338,9 +354,6 @@ impl Args {
         }
         let split = if only_trains {
             proof::split(found.images, true).into()
-        } else if self.is_for_tournament {
-            let [validation, test] = tournament::held_out(found.images, found.classes);
-            format!("{}/{validation}/{test}", 100 - validation - test)
         } else if found.images.test > 0 {
             format!("{}/{HELD_OUT}", 100 - HELD_OUT)
         } else {
@@ -348,6 +361,10 @@ impl Args {
         };
         (options.size, options.grey) = (Some(size), Some(channels == 1));
         options.split = split.parse().map_err(anyhow::Error::msg)?;
+        let sample = self
+            .is_for_tournament
+            .then(|| self.choose_sample(&base, &mut options, &found, size));
+        let sample = sample.transpose()?;
         let imported = import::with_progress(&base, &options)?.imported;
         note!("{}", import::text(&imported, base.url()));
         let manifest = &imported.manifest;
@@ -372,7 +389,13 @@ impl Args {
             has_avif: avif::is_available(),
             ..manifest.into()
         };
-        save(data_dir, self.budget, &recipe.name, &recipe.text(&facts))
+        let mut budget = self.budget;
+        if let Some(sample) = sample {
+            recipe.unlabelled = self.import_unlabelled(&base, manifest, &sample)?;
+            recipe.previous = sample.previous;
+            budget = sample.budget;
+        }
+        save(data_dir, budget, &recipe.name, &recipe.text(&facts))
     }
 
     /// The search for `--time`, and for a faster detector, which gains little without another backbone.
@@ -391,6 +414,7 @@ impl Args {
         (self.time.is_some() || is_for_detector && !has_design()).then(|| JointSearch {
             time: self.time,
             lose: self.lose.filter(|_| self.is_for_tournament),
+            beyond_epochs: self.is_for_tournament,
             bytes: self.tournament.bytes,
             serve_on: self.tournament.serve_on,
             serve_cores: self.tournament.serve_cores,
@@ -408,30 +432,14 @@ impl Args {
     }
 
     /// The limit of the import, if the source exceeds it. `found` then describes the sample.
-    fn sample(&self, found: &mut Survey, size: Size) -> Option<u32> {
+    fn sample(&self, found: &mut Survey) -> Option<u32> {
         let all = found.images;
         let has_tests = all.test > 0 || self.speed.faster && all.validation > 0;
-        let each = if self.is_for_tournament {
-            tournament::limit(size, found.classes)
-        } else {
-            LIMIT.max(CLASS_IMAGES * found.classes)
-        };
-        let usual = each * if has_tests { 1 } else { 2 };
+        let usual = LIMIT.max(CLASS_IMAGES * found.classes) * if has_tests { 1 } else { 2 };
         let limit = self.limit.unwrap_or(usual);
-        let [train, validation, test] = [all.train, all.validation, all.test].map(|images| images.min(limit));
-        found.images = Splits {
-            train,
-            validation,
-            test,
-        };
-        (found.images != all).then(|| {
-            note!(
-                "using a random sample of {} of the {} images; --limit changes that",
-                units::grouped(found.images.total().into()),
-                units::grouped(all.total().into())
-            );
-            limit
-        })
+        say_sampled(all, limit);
+        found.images = sampled(all, limit);
+        (found.images != all).then_some(limit)
     }
 
     /// The number of workers, and the threads of each. There are two threads for each core: a lone task then uses them
@@ -453,6 +461,26 @@ impl Args {
     }
 }
 
+/// What a limit on the images from each split leaves.
+fn sampled(all: Splits, limit: u32) -> Splits {
+    let [train, validation, test] = [all.train, all.validation, all.test].map(|images| images.min(limit));
+    Splits {
+        train,
+        validation,
+        test,
+    }
+}
+
+fn say_sampled(all: Splits, limit: u32) {
+    if sampled(all, limit) != all {
+        note!(
+            "using a random sample of {} of the {} images; --limit changes that",
+            units::grouped(sampled(all, limit).total().into()),
+            units::grouped(all.total().into())
+        );
+    }
+}
+
 /// The cores of this machine, up to the most threads that a spec allows.
 fn cores() -> u16 {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16)
@@ -470,69 +498,4 @@ fn save(data_dir: &Path, budget: Option<Limit>, name: &str, text: &str) -> anyho
     local_files::write_keeping(&spec, budget::in_spec(text, budget).as_bytes())?;
     note!("spec: {}; it has all settings of this run", printable_path(&spec));
     Ok(spec)
-}
-
-/// About what the import of a source will give.
-fn expected(found: &Survey, size: Size, channels: u16) -> DatasetFacts {
-    let own = found.images;
-    let taken = |own_images: u32| {
-        if own_images > 0 {
-            0
-        } else {
-            own.train / (100 / HELD_OUT)
-        }
-    };
-    let (validation, test) = (taken(own.validation), taken(own.test));
-    DatasetFacts {
-        digest: Digest::of(b"expected"),
-        size,
-        channels,
-        classes: found.classes,
-        splits: Splits {
-            train: (own.train - validation - test).max(1),
-            validation: (own.validation + validation).max(1),
-            test: (own.test + test).max(1),
-        },
-        has_jpeg_files: false,
-        source: Default::default(),
-        has_avif: avif::is_available(),
-        // Whether there are masks too is checked after the import.
-        truth: if found.boxes.is_some() {
-            Truth::Masks
-        } else {
-            Truth::Classes
-        },
-        labels: Vec::new(),
-    }
-}
-
-/// The size of the source, up to [`USUAL_SIDE`]. It is rounded up if no usual block tiles it, or if it is too small for most nets.
-fn usual_size(source: Size) -> Size {
-    let sides = [source.height, source.width].map(|side| side.clamp(32, USUAL_SIDE));
-    let is_tiled = (8..=16).any(|block| sides.iter().all(|side| side.is_multiple_of(block)));
-    let [height, width] = if is_tiled {
-        sides
-    } else {
-        sides.map(|side| side.next_multiple_of(8))
-    };
-    Size { height, width }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn images_are_never_shrunk_below_224_pixels() {
-        for ([height, width], expected) in [
-            ([64, 64], [64, 64]),
-            ([533, 400], [224, 224]),
-            ([100, 100], [100, 100]),
-            ([101, 640], [104, 224]),
-            ([28, 28], [32, 32]),
-        ] {
-            let size = usual_size(Size { height, width });
-            assert_eq!([size.height, size.width], expected);
-        }
-    }
 }

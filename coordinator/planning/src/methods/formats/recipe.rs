@@ -39,6 +39,7 @@ pub(crate) fn plan(draft: &mut Draft) -> Result<(), Pending> {
         range: None,
         mix: Vec::new(),
         lessons: None,
+        teaching: None,
     };
     let mut entries = vec![(task.clone(), None, None)];
     let best_net = nets.and_then(|nets| nets.best());

@@ -12,6 +12,9 @@ pub struct JointSearch {
     pub time: Option<TimeBudget>,
     /// The epochs of the winner's training, if the budget pays for them.
     pub epochs: u32,
+    /// Whether a tournament trains its winner beyond those for as long as that helps.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub beyond_epochs: bool,
     /// AdamW's peak learning rate for found nets that start from random weights. The spec's rate may not suit them.
     pub learning_rate: f64,
     /// The most accuracy that a smaller format may cost a tournament's winner, 0 to 1. `None` stands for a third of a point.
@@ -36,6 +39,7 @@ impl Default for JointSearch {
         JointSearch {
             time: None,
             epochs: 40,
+            beyond_epochs: false,
             learning_rate: 0.005,
             lose: None,
             bytes: None,

@@ -325,6 +325,7 @@ impl NetPlanner<'_, '_> {
             range: None,
             mix: Vec::new(),
             lessons: None,
+            teaching: None,
         })
     }
 

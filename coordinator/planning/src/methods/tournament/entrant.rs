@@ -1,7 +1,8 @@
 //! A net on a format that competes, and what its trainings cost.
 
-use super::field::Variant;
+use super::noise::harm;
 use super::recipe::{Style, step_share};
+use super::variant::Variant;
 use crate::search::MachineTime;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Start, TaskId, TrainTask, Trained};
@@ -14,8 +15,6 @@ const TEAM_START_SECONDS: f64 = 5.0;
 const TEAM_EFFICIENCY: f64 = 0.85;
 /// Until it is measured, a step counts as this many forward passes.
 const FORWARD_PASSES_IN_STEP: f64 = 3.0;
-/// A smaller loss of validation accuracy may be chance.
-pub(super) const HARM: f64 = 0.03;
 
 #[derive(Clone)]
 pub(super) struct Entrant {
@@ -37,6 +36,11 @@ pub(super) struct Entrant {
     pub(super) too_slow_on: Vec<Format>,
     /// The share of its recipe's learning rate that it gets. It falls when a training does harm.
     pub(super) rate_share: f64,
+    /// The strength of the further augmentation, 0 to 1.
+    pub(super) augmentation: f64,
+    /// Whether it has entered in a generation, and whether it has lost one or was too slow for it.
+    pub(super) is_branch: bool,
+    pub(super) has_lost: bool,
     pub(super) head_accuracy: Option<f64>,
     pub(super) rung_accuracies: Vec<f64>,
     /// Of all its trainings.
@@ -56,7 +60,7 @@ pub(super) struct Lineage {
 /// What a training is for.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Role {
-    /// A head, the first answer or a rung. Its validation accuracy ranks its entrant.
+    /// A head, the first answer, a rung or a generation. Its validation accuracy ranks its entrant.
     Contest,
     /// A piece of the winner's long training.
     Final,
@@ -172,11 +176,7 @@ impl Pace {
             Some(Tuning::Head) => self.running(task.images.total()),
             Some(Tuning::Mirrors) => self.running(4 * task.images.validation),
             Some(Tuning::Steps(_)) | None => {
-                let joined = task
-                    .hyper
-                    .tuning_steps()
-                    .map_or(0, |piece| piece.validation_images);
-                let read = f64::from(task.images.train + joined) * self.read;
+                let read = f64::from(task.distinct_images()) * self.read;
                 self.running(task.images.validation)
                     + read
                     + task.images_seen() as f64 * self.step * step_share_of(task)
@@ -237,6 +237,9 @@ impl Entrant {
             last: None,
             too_slow_on: Vec::new(),
             rate_share: 1.0,
+            augmentation: 0.0,
+            is_branch: false,
+            has_lost: false,
             head_accuracy: None,
             rung_accuracies: Vec::new(),
             seconds: 0.0,
@@ -244,8 +247,21 @@ impl Entrant {
         }
     }
 
-    /// Gives it pictures with this share of the area.
-    pub(super) fn shrink(&mut self, format: Format, area: f64) {
+    /// Another entrant that goes on from its weights in the contest.
+    pub(super) fn branch(&self) -> Entrant {
+        Entrant {
+            is_branch: true,
+            last: None,
+            head_accuracy: None,
+            rung_accuracies: Vec::new(),
+            seconds: 0.0,
+            images_seen: self.clean.images_seen,
+            ..self.clone()
+        }
+    }
+
+    /// Gives it pictures with this many times the area.
+    pub(super) fn resize(&mut self, format: Format, area: f64) {
         self.format = format;
         self.time_us *= area;
         self.pace = Pace {
@@ -309,10 +325,11 @@ impl Entrant {
             self.rung_accuracies.push(trained.accuracy);
         }
         let bar = self.clean.accuracy.map_or(0.0, |accuracy| {
+            let harm = harm(accuracy, task.images.validation);
             if training.is_annealed() {
-                accuracy - HARM
+                accuracy - harm
             } else {
-                (accuracy + trained.guessing) / 2.0 - HARM
+                (accuracy + trained.guessing) / 2.0 - harm
             }
         });
         if trained.accuracy < bar {

@@ -1,45 +1,14 @@
 //! Which nets enter. Each gets the largest pictures that the time limit allows, and pretrained ones start frozen, with a fitted head.
 
 use super::TournamentPlanner;
-use super::entrant::{Pace, Training};
+use super::entrant::{Entrant, Pace, Training};
 use super::rounds::Halt;
-use super::settings::Tournament;
-use crate::build::Build;
+use super::variant::{Origin, Variant, shapes_of, variants};
 use crate::methods::joint::shortlist::{Costs, Pair, Shortlist};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Start;
-use imgcalc_shared::training::WholeNet::{
-    EfficientnetB0, MobilenetV4ConvSmall, Mobilenetv3Large100, Mobilenetv3Small100, Resnet18, Resnet50,
-};
-use imgcalc_shared::training::{Backbone, Detector, Net, Representation, Tuning, WholeNet};
-use std::ops::RangeInclusive;
+use imgcalc_shared::training::{Net, Tuning};
 
-/// The nets of the shelf and where they are cut, in the order in which a budget pays for them.
-const ORDER: [(WholeNet, Option<u16>); 16] = [
-    (Mobilenetv3Small100, None),
-    (MobilenetV4ConvSmall, None),
-    (Mobilenetv3Large100, None),
-    (Mobilenetv3Large100, Some(16)),
-    (Mobilenetv3Small100, Some(16)),
-    (MobilenetV4ConvSmall, Some(16)),
-    (EfficientnetB0, None),
-    (Mobilenetv3Large100, Some(8)),
-    (EfficientnetB0, Some(16)),
-    (Resnet18, None),
-    (Resnet18, Some(8)),
-    (Resnet50, None),
-    (Resnet18, Some(16)),
-    (Resnet50, Some(16)),
-    (Mobilenetv3Small100, Some(8)),
-    (Resnet18, Some(4)),
-];
-/// Where the user's own pretrained net is cut.
-const OWN_STRIDES: [Option<u16>; 4] = [None, Some(16), Some(8), Some(4)];
-const WHOLE_STRIDE: u16 = 32;
-/// Zooming ends at this side, which is near to what the nets of the shelf were trained on.
-const ZOOMED_SIDE_MAX: u16 = 192;
-/// A zoomed net must get this share of the largest side. Otherwise, larger pictures would serve it better.
-const ZOOMED_SIDE_SHARE: f64 = 0.7;
 /// A net of the shelf enters only with this share of the largest side that any of them gets.
 const SIDE_SHARE_MIN: f64 = 0.45;
 /// A detector also competes on pictures of at most this share of its side, where the budget trains it further.
@@ -59,137 +28,6 @@ const UNTRAINED_MAX: usize = 4;
 /// They aim at this share of the time limit, and at a training on this many images.
 const AIMED_SHARE: f64 = 0.8;
 const AFFORDABLE_IMAGES: f64 = 100_000.0;
-
-/// A net with its first weights.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Variant {
-    pub(super) net: Net,
-    pub(super) start: Start,
-    pub(super) representation: Representation,
-    /// The shorter sides of the pictures that it may get.
-    pub(super) sides: RangeInclusive<u16>,
-    pub(super) origin: Origin,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Origin {
-    Shelf,
-    /// The spec's net or a part of it, with pretrained weights.
-    Spec,
-    Random,
-}
-
-impl Variant {
-    pub(super) fn is_pretrained(&self) -> bool {
-        self.origin != Origin::Random
-    }
-
-    pub(super) fn has_head(&self) -> bool {
-        self.is_pretrained() && self.net.detector().is_none()
-    }
-
-    pub(super) fn is_truncated(&self) -> bool {
-        matches!(
-            self.net,
-            Net::Truncated { .. } | Net::Zoomed { stride: Some(_), .. }
-        )
-    }
-}
-
-/// The spec's net and those of the shelf, the most promising first. `side` is the shorter one of the largest pictures.
-fn variants(build: &Build, tournament: &Tournament, side: u16) -> Vec<Variant> {
-    let own = Variant {
-        net: build.net.clone(),
-        start: build.start,
-        representation: build.scratch.representation,
-        sides: 1..=side,
-        origin: if tournament.is_net_pretrained {
-            Origin::Spec
-        } else {
-            Origin::Random
-        },
-    };
-    let from_shelf = |net: WholeNet| {
-        let weights = tournament.shelf.iter().find(|weights| weights.net == net)?;
-        Some(Variant {
-            net: net.net(),
-            start: Start::File(weights.digest),
-            representation: Representation::Picture(weights.normalisation),
-            sides: 1..=side,
-            origin: Origin::Shelf,
-        })
-    };
-    let mut all = Vec::new();
-    if let Some(detector) = build.net.detector() {
-        let backbones = [
-            (Resnet18, Backbone::Resnet18 {}),
-            (Resnet50, Backbone::Resnet50 {}),
-        ];
-        for (net, backbone) in backbones {
-            let detector = Detector {
-                backbone,
-                ..detector.clone()
-            };
-            let net_of_spec = if matches!(build.net, Net::MaskRcnn(_)) {
-                Net::MaskRcnn
-            } else {
-                Net::FasterRcnn
-            };
-            all.extend(from_shelf(net).map(|variant| Variant {
-                net: net_of_spec(detector),
-                ..variant
-            }));
-        }
-        all.retain(|variant| variant.start != own.start);
-        all.insert(if own.is_pretrained() { 0 } else { all.len() }, own);
-        return all;
-    }
-    for (net, stride) in ORDER {
-        all.extend(
-            from_shelf(net)
-                .iter()
-                .flat_map(|variant| adapted(variant, net, stride, side)),
-        );
-    }
-    if all.iter().any(|variant| variant.start == own.start) {
-        return all;
-    }
-    let whole = WholeNet::of(&build.net).filter(|_| matches!(build.start, Start::File(_)));
-    let parts = whole
-        .iter()
-        .flat_map(|&net| OWN_STRIDES.map(|stride| adapted(&own, net, stride, side)));
-    let mut parts = Vec::from_iter(parts.flatten());
-    if parts.iter().all(|part| part.net != own.net) {
-        parts.insert(0, own.clone());
-    }
-    // The user's net takes turns with the others.
-    for (nth, part) in parts.into_iter().enumerate() {
-        let place = if own.is_pretrained() { 1 + 3 * nth } else { 4 };
-        all.insert(place.min(all.len()), part);
-    }
-    all
-}
-
-/// A net that is cut at a stride: as it is, and zoomed as far as suits the pictures. Its last layers must see more than one position.
-fn adapted(variant: &Variant, net: WholeNet, stride: Option<u16>, side: u16) -> Vec<Variant> {
-    let seen_min = 3 * stride.unwrap_or(WHOLE_STRIDE) / 2;
-    let factors = [1, 2, 4]
-        .into_iter()
-        .filter(|&factor| factor == 1 || side <= ZOOMED_SIDE_MAX / factor);
-    let each = factors.map(|factor| {
-        let zoomed_min = if factor > 1 {
-            (ZOOMED_SIDE_SHARE * f64::from(side)) as u16
-        } else {
-            0
-        };
-        Variant {
-            net: net.adapted(stride, factor),
-            sides: seen_min.div_ceil(factor).max(zoomed_min)..=side,
-            ..variant.clone()
-        }
-    });
-    each.filter(|variant| !variant.sides.is_empty()).collect()
-}
 
 impl TournamentPlanner<'_, '_> {
     pub(super) fn side_of(&self, format: Format) -> u16 {
@@ -294,7 +132,7 @@ impl TournamentPlanner<'_, '_> {
             first.task.hyper.tuning == Some(Tuning::Head)
                 && f64::from(first.task.images.train) < EQUAL_IMAGES_SHARE * f64::from(affordable(&places))
         };
-        let is_ranked = self.is_first_field() && !places.is_empty();
+        let is_ranked = self.is_first_field() && !places.is_empty() && self.previous().is_none();
         let first = self.trainings.first().filter(|_| is_ranked).filter(has_too_few);
         places.extend(first.map(|first| first.entrant));
         let images = affordable(&places);
@@ -308,6 +146,63 @@ impl TournamentPlanner<'_, '_> {
     /// Whether no winner has been trained yet. The field is then ranked by its heads.
     pub(super) fn is_first_field(&self) -> bool {
         self.entrants.iter().all(|own| own.last.is_none())
+    }
+
+    /// Enters at most so many nets that are related to an entrant and have not been a branch, and fits their heads. They are its
+    /// pretrained net with other depths and zooms; or else further nets from random weights.
+    pub(super) fn relatives(&mut self, at: usize, most: usize) -> Result<Vec<usize>, Halt> {
+        let entrant = &self.entrants[at];
+        let net = entrant.variant.net.clone();
+        let places = if most == 0 || net.detector().is_some() {
+            return Ok(Vec::new());
+        } else if entrant.variant.is_pretrained() {
+            let variants = self.other_shapes(&net, most);
+            self.enter(&variants)?
+        } else {
+            let known = self.entrants.len();
+            let count = self
+                .entrants
+                .iter()
+                .filter(|other| !other.variant.is_pretrained())
+                .count();
+            let mut places = self.enter_untrained(count + most)?;
+            places.retain(|&place| place >= known);
+            places
+        };
+        let lacks_head = |&&at: &&usize| {
+            self.entrants[at].variant.has_head() && self.entrants[at].clean.accuracy.is_none()
+        };
+        let places = &places[..places.len().min(most)];
+        let images = self.head_images()[0];
+        let heads = places
+            .iter()
+            .filter(lacks_head)
+            .map(|&at| (at, self.head(&self.entrants[at], images)));
+        self.train(heads.collect());
+        self.end_round()?;
+        Ok(places.into())
+    }
+
+    /// At most so many other shapes of this net that may keep the limit, and have not been a branch.
+    fn other_shapes(&self, net: &Net, most: usize) -> Vec<Variant> {
+        let build = self.draft.build;
+        let shapes = shapes_of(net, self.tournament, self.side_of(self.timings.ladder[0])).into_iter();
+        let is_new = |variant: &Variant| {
+            let is_tried =
+                |other: &Entrant| other.variant.net == variant.net && (other.is_branch || other.has_lost);
+            variant.net != *net
+                && !self.entrants.iter().any(is_tried)
+                && self.timings.first_guess(build, variant).is_some()
+        };
+        let as_entered = |variant: Variant| {
+            let is_same =
+                |other: &&Entrant| other.variant.net == variant.net && other.variant.start == variant.start;
+            self.entrants
+                .iter()
+                .find(is_same)
+                .map_or(variant.clone(), |other| other.variant.clone())
+        };
+        shapes.filter(is_new).map(as_entered).take(most).collect()
     }
 
     fn smaller_detector(&self) -> Option<Variant> {

@@ -65,7 +65,7 @@ impl TournamentPlanner<'_, '_> {
     }
 
     /// If it does not, it gets smaller pictures where that would help.
-    fn keeps_limit(&mut self, at: usize) -> Result<bool, Halt> {
+    pub(super) fn keeps_limit(&mut self, at: usize) -> Result<bool, Halt> {
         let build = self.draft.build;
         let format = self.entrants[at].format;
         let net = self.entrants[at].variant.net.clone();
@@ -145,11 +145,10 @@ impl TournamentPlanner<'_, '_> {
 
     /// Trains it on the training and the validation images that the chain does not need, for all that the chain and the tests leave.
     pub(super) fn train_winner(&mut self, at: usize) -> Result<(), Halt> {
-        let build = self.draft.build;
         let joined = self.tournament.validation_images - self.keep_choosing_images(at);
         let entrant = &self.entrants[at];
-        let images = self.images_max() - entrant.furthest().images_seen as f64;
-        let available = build.images.train + joined;
+        let images = self.final_images_max(at);
+        let available = self.training_images() + joined;
         let seconds = self.seconds_for_winner(at);
         let gpus = self.team_for(entrant, seconds.min(images * entrant.pace.step));
         let idle_factor = self.purse.idle_factor(gpus.into());
@@ -185,9 +184,7 @@ impl TournamentPlanner<'_, '_> {
                 validation_images: joined,
                 gpus,
             };
-            let mut task = self.piece(entrant, piece, self.mirroring.unwrap_or_default());
-            // Otherwise each piece would begin with the same ones, and the validation images would tilt the mixture.
-            task.images.train = build.images.train;
+            let task = self.taught_piece(entrant, piece);
             if task
                 .hyper
                 .tuning_steps()
@@ -200,7 +197,7 @@ impl TournamentPlanner<'_, '_> {
         Ok(())
     }
 
-    fn seconds_for_winner(&self, at: usize) -> f64 {
+    pub(super) fn seconds_for_winner(&self, at: usize) -> f64 {
         (self.purse.left() - self.seconds_for_chain(at) - self.seconds_for_tests()).max(0.0)
     }
 }

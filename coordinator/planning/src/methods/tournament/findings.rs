@@ -1,5 +1,6 @@
 //! How the entrants of a tournament have fared. The field names are part of the public interface.
 
+use crate::budget::Limit;
 use crate::findings::Findings;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::task::{Storage, TaskId};
@@ -21,6 +22,70 @@ pub struct Standings {
     /// The most accuracy that a link may lose, and the most bytes that it may take.
     pub lose: f64,
     pub bytes_max: Option<f64>,
+    /// `None` if the budget did not pay for one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub teacher: Option<TeacherResult>,
+    /// `None` without unlabelled images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlabelled: Option<UnlabelledUse>,
+    /// `None` unless the search started from an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<PreviousUse>,
+    /// `None` unless the search has ended with a tenth of its budget or more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unspent: Option<Unspent>,
+}
+
+/// A large frozen net with a fitted head. It need not meet the time limit.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TeacherResult {
+    pub net: String,
+    /// On so many validation images.
+    pub accuracy: f64,
+    pub validation_images: u32,
+    /// On the first test images, if there are any.
+    pub test_accuracy: Option<f64>,
+    pub test_images: u32,
+    /// Whether the winner's training gets its answers.
+    pub is_learned_from: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct UnlabelledUse {
+    /// The images that were imported, and those that the best net has been trained on.
+    pub available: u32,
+    pub used: u32,
+    /// Whether their labels were dropped, because the validation images showed them to be clearly worse than the winner's own answers.
+    pub are_labels_rejected: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PreviousUse {
+    /// The id of the earlier search.
+    pub build: String,
+    /// Whether its winner met the time limit and was trained, and whether the best net so far goes on from it.
+    pub has_entered: bool,
+    pub has_won: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Unspent {
+    pub amount: Limit,
+    pub reason: EarlyEnd,
+}
+
+/// Why a search does not use up its budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EarlyEnd {
+    /// A generation has not made the winner better.
+    NoGain,
+    /// The winner gets all of many validation images right.
+    NoErrors,
+    /// It has had its epochs, and errs on too few validation images to show a gain from more.
+    TooFewErrors,
+    /// It has had its epochs, and the spec allows no more.
+    Epochs,
 }
 
 /// The winner after a short training on a smaller storage.
@@ -57,6 +122,17 @@ pub struct Standing {
     /// How fast one worker trains it, by its latest steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images_per_second: Option<f64>,
+    /// `None` unless it has entered as a branch of the winner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch: Option<BranchSettings>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BranchSettings {
+    /// The factor of its style's learning rate.
+    pub rate_share: f64,
+    /// The strength of the further augmentation, 0 to 1.
+    pub augmentation: f64,
 }
 
 impl Findings {

@@ -2,9 +2,9 @@
 
 use super::TournamentPlanner;
 use super::entrant::Entrant;
-use super::field::Variant;
 use super::recipe::Style;
 use super::rounds::Halt;
+use super::variant::Variant;
 use imgcalc_shared::task::TrainTask;
 use imgcalc_shared::training::{Net, TuningSteps, WholeNet};
 
@@ -26,6 +26,10 @@ const GENTLE_SHARE: f64 = 0.85;
 impl TournamentPlanner<'_, '_> {
     /// Trains the first net in the order that keeps the limit, briefly. Refuses the build if none does.
     pub(super) fn first_answer(&mut self) -> Result<(), Halt> {
+        if self.best().is_some() {
+            return Ok(());
+        }
+        self.enter_previous()?;
         if self.best().is_some() {
             return Ok(());
         }
@@ -65,7 +69,7 @@ impl TournamentPlanner<'_, '_> {
         Err(self.refuse(why))
     }
 
-    fn train_first(&mut self, at: usize) -> Result<(), Halt> {
+    pub(super) fn train_first(&mut self, at: usize) -> Result<(), Halt> {
         let entrant = &self.entrants[at];
         let granted = self.purse.granted() / self.purse.idle_factor(1);
         let [head_seconds, headless_seconds] = SHARES.map(|share| share * granted);

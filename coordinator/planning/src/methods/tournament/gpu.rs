@@ -86,7 +86,7 @@ impl TournamentPlanner<'_, '_> {
             .clamp(least, (devices * most).min(TEAM_BATCH_MAX.into()))
             .min(self.images_max() / STEPS[1])
             .min(fitting)
-            .min(build.images.train.into());
+            .min(self.training_images().into());
         power_of_two_below(batch).max(of_spec)
     }
 
@@ -98,7 +98,7 @@ impl TournamentPlanner<'_, '_> {
         }
         let most = TEAM_BATCH_MAX
             .min(own * u32::from(gpus))
-            .min(self.draft.build.images.train);
+            .min(self.training_images());
         power_of_two_below(images / STEPS[0]).min(most).max(own)
     }
 

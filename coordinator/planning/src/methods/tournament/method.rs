@@ -1,6 +1,7 @@
 //! The tournament as a method.
 
 use super::gpu::has_gpu;
+use super::noise::standard_error;
 use super::settings::Tournament;
 use crate::budget::CutScope;
 use crate::build::{Amendment, Build};
@@ -113,16 +114,18 @@ impl Method for Tournament {
     }
 }
 
-/// The answer is the chain's best finalist that keeps the limit, unless the validation images prefer a reference that keeps it.
+/// The answer is the chain's best finalist that keeps the limit, unless the validation images clearly prefer a reference that keeps it.
 /// The rival is the best of the ordinary files by the same order.
 fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
     let Some((joint, best)) = found.joint.as_ref().zip(draft.findings.best_so_far.as_ref()) else {
         return;
     };
     let reference = draft.results.trained(&found.reference.task);
+    // The winner's figure may be from before its long training.
+    let bar = best.accuracy + 2.0 * standard_error(best.accuracy, best.images);
     let is_reference_better = test.reference_us <= best.time_us_max
         && joint.admits(found.reference.speed.time_us)
-        && reference.is_some_and(|trained| trained.accuracy > best.accuracy);
+        && reference.is_some_and(|trained| trained.accuracy > bar);
     let links = joint.tournament.iter().flat_map(|standings| &standings.chain);
     let order = |finalist: &&Contender| {
         let link = links.clone().find(|link| link.task == finalist.task);

@@ -1,13 +1,14 @@
 //! The tournament: the most accurate net and picture size within an inference time, for a budget.
 //!
 //! ```text
-//! timings ─▶ first answer ─▶ frozen nets with fitted heads ─▶ rungs ─▶ checks and reference ─▶ the winner's training ─▶ chain ─▶ test
+//! timings ─▶ first answer ─▶ frozen nets ─▶ rungs ─▶ checks ─▶ teacher ─▶ branches ─▶ the winner's training ─▶ chain ─▶ test
 //!            └ from here on, the build has a best net so far
 //! ```
 //!
 //! It proceeds in rounds. The tasks of a round are sized from what the rounds before it have really taken, so a slow worker or a lost
 //! attempt shortens the later trainings, and no result changes a task that was planned.
 
+mod branches;
 mod chain;
 mod entrant;
 #[cfg(test)]
@@ -18,7 +19,9 @@ pub mod findings;
 mod first_answer;
 mod gpu;
 pub(crate) mod method;
+mod noise;
 mod pool;
+mod previous;
 mod purse;
 mod recipe;
 mod report;
@@ -28,26 +31,31 @@ pub mod settings;
 #[doc(hidden)]
 pub mod simulation;
 mod sizing;
+mod teacher;
 mod test;
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod variant;
 
 use crate::budget::NEW_DIVISION_FACTOR;
 use crate::confirm::Confirm;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
-use crate::search::JointSearch;
+use crate::search::{History, JointSearch};
 use chain::Chain;
 use entrant::{Entrant, Training};
+use findings::EarlyEnd;
+use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::TaskId;
+use imgcalc_shared::task::{TaskId, Teaching};
 use imgcalc_shared::training::Augment;
 use purse::Purse;
 use rounds::{Halt, RoundState};
 use settings::Tournament;
 use sizing::Timings;
+use teacher::Teacher;
 use test::Test;
 
 struct TournamentPlanner<'d, 'a> {
@@ -67,6 +75,17 @@ struct TournamentPlanner<'d, 'a> {
     mirroring: Option<Augment>,
     /// The names of those that have proved harmful.
     harmful: Vec<String>,
+    teacher: Option<Teacher>,
+    /// What the winner learns beside the labels.
+    teaching: Option<Teaching>,
+    /// Whether the labels for the unlabelled images were clearly worse than the winner's own answers.
+    are_labels_rejected: bool,
+    /// The hyper-parameters that branches have tried.
+    trials: History,
+    /// The images that the winner's trainings in all generations have had.
+    generation_images: f64,
+    /// Why more training is pointless, if it is.
+    early_end: Option<EarlyEnd>,
     /// `None` until the reference has been timed.
     test: Option<Test>,
     /// What the latest timing of a winner beside the reference has taken.
@@ -77,8 +96,8 @@ struct TournamentPlanner<'d, 'a> {
     chain: Option<Chain>,
     /// The trainings for ordinary files that have been tested.
     tested_rivals: Vec<TaskId>,
-    /// The formats whose columns all workers have made together, each with its number of training images.
-    shared_columns: Vec<(Format, u32)>,
+    /// The formats whose columns all workers have made together, each with its dataset and its number of training images.
+    shared_columns: Vec<(Digest, Format, u32)>,
     /// What it expects to spend from the start of the present round.
     seconds_ahead: f64,
 }
@@ -101,6 +120,12 @@ fn plan<'a>(draft: &mut Draft<'a>, tournament: &'a Tournament, joint: JointSearc
         trainings: Vec::new(),
         mirroring: None,
         harmful: Vec::new(),
+        teacher: None,
+        teaching: None,
+        are_labels_rejected: false,
+        trials: History::default(),
+        generation_images: 0.0,
+        early_end: None,
         test: None,
         check_seconds: 0.0,
         choosing_images: None,
@@ -139,8 +164,12 @@ impl TournamentPlanner<'_, '_> {
     fn choose_winner(&mut self) -> Result<usize, Halt> {
         self.size_tests();
         self.first_answer()?;
-        let field = self.enter_field()?;
-        let ranked = self.run_rungs(field)?;
-        self.check_winner(ranked)
+        let ranked = match self.unrivalled_previous() {
+            Some(at) => self.measure_paces(&[at]).map(|()| vec![at])?,
+            None => self.enter_field().and_then(|field| self.run_rungs(field))?,
+        };
+        let winner = self.check_winner(ranked)?;
+        self.teach(winner)?;
+        self.run_generations(winner)
     }
 }

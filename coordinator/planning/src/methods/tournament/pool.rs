@@ -100,8 +100,11 @@ impl TournamentPlanner<'_, '_> {
         let build = self.draft.build;
         let format = task.formats[0];
         let row_group = self.tournament.row_group.max(1);
-        let served = self.shared_columns.iter().filter(|(made, _)| made.serves(format));
-        let made = served.map(|(_, images)| *images).max().unwrap_or(0);
+        let served = self
+            .shared_columns
+            .iter()
+            .filter(|(dataset, made, _)| *dataset == task.dataset && made.serves(format));
+        let made = served.map(|(.., images)| *images).max().unwrap_or(0);
         let missing = task.images.train.saturating_sub(made);
         let seconds = f64::from(missing) * encoding(build, Input::Format(format).area_share(build.size));
         let parts = (2.0 * seconds / SHARED_COLUMNS_SECONDS).min(self.workers() as f64) as u32;
@@ -118,7 +121,8 @@ impl TournamentPlanner<'_, '_> {
             };
             have_ended &= self.want(None, Task::Columns(part), Stage::Nets).has_ended();
         }
-        self.shared_columns.push((format, task.images.train));
+        self.shared_columns
+            .push((task.dataset, format, task.images.train));
         have_ended
     }
 }

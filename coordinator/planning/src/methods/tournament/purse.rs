@@ -3,7 +3,7 @@
 //! A round is sized by the grant that was in force when the round before it ended. So neither a raise nor a later result changes a
 //! task that was planned.
 
-use crate::budget::Grant;
+use crate::budget::{Grant, Limit};
 use crate::build::{Build, BuildId};
 use crate::plan::draft::Draft;
 use crate::search::Spent;
@@ -100,6 +100,18 @@ impl Purse {
     /// The worker seconds that may still be planned.
     pub(super) fn left(&self) -> f64 {
         (PLANNED_SHARE * self.granted() - self.spent()).max(0.0)
+    }
+
+    /// What the budget keeps after so many more seconds, in its own unit. `None` if that is under a tenth.
+    pub(super) fn unspent_after(&self, seconds: f64) -> Option<Limit> {
+        let grant = self.grants[self.current];
+        let cost_of_second = if grant.limit.is_money() {
+            grant.cost_of_second
+        } else {
+            1.0
+        };
+        let amount = (self.granted() - self.spent() - seconds) * cost_of_second;
+        (amount >= grant.limit.amount / 10.0).then(|| grant.limit.with_amount(amount).rounded_up())
     }
 
     /// Takes the next raise, if there is one.

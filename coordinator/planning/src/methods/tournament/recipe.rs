@@ -2,8 +2,9 @@
 
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Lineage, Pace};
-use super::field::{Origin, Variant};
 use super::gpu::{has_gpu, rate_factor};
+use super::variant::{Origin, Variant};
+use crate::build::Build;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::task::{Input, TrainTask};
 use imgcalc_shared::training::{Augment, Hyper, Net, Optimizer, Precision, Tuning, TuningSteps};
@@ -25,6 +26,18 @@ const LARGE_PICTURE_VALUES: usize = 3 * 96 * 96;
 /// The largest share of the area that a crop removes, and the largest shift of a net from random weights as a share of the side.
 const CROP: f64 = 0.35;
 const SHIFT: f64 = 0.08;
+/// The strongest augmentation that a branch may get.
+const STRONGEST: Augment = Augment {
+    horizontal_flip: 0.0,
+    vertical_flip: 0.0,
+    rotation: 0.0,
+    crop: 0.7,
+    translation: 0.0,
+    cutout: 0.35,
+    brightness: 0.15,
+    contrast: 0.35,
+    chroma: 0.35,
+};
 /// The warm-up takes this share of the steps, up to so many.
 const WARMUP_SHARE: f64 = 0.08;
 const WARMUP_STEPS_MAX: u32 = 100;
@@ -71,6 +84,21 @@ pub(super) fn step_share(frozen: f64) -> f64 {
     }
 }
 
+/// An augmentation that has gone this share of the way to [`STRONGEST`]. A detector gets only the changes of colour.
+fn strengthened(augment: Augment, strength: f64, build: &Build) -> Augment {
+    let raised =
+        |from: f64, to: f64, applies: bool| from + strength * f64::from(applies) * (to - from).max(0.0);
+    let moves = build.net.detector().is_none();
+    Augment {
+        crop: raised(augment.crop, STRONGEST.crop, moves),
+        cutout: raised(augment.cutout, STRONGEST.cutout, moves),
+        brightness: raised(augment.brightness, STRONGEST.brightness, true),
+        contrast: raised(augment.contrast, STRONGEST.contrast, true),
+        chroma: raised(augment.chroma, STRONGEST.chroma, build.channels == 3),
+        ..augment
+    }
+}
+
 /// A part of a training.
 #[derive(Clone, Copy)]
 pub(super) struct Piece {
@@ -84,9 +112,14 @@ pub(super) struct Piece {
 }
 
 impl TournamentPlanner<'_, '_> {
-    /// The most images that the winner may see.
+    /// With the unlabelled ones that have been labelled.
+    pub(super) fn training_images(&self) -> u32 {
+        self.draft.build.images.train + self.taught_images()
+    }
+
+    /// The images in the winner's epochs.
     pub(super) fn images_max(&self) -> f64 {
-        f64::from(self.joint.epochs) * f64::from(self.draft.build.images.train)
+        f64::from(self.joint.epochs) * f64::from(self.training_images())
     }
 
     /// A task that continues from these weights, on the first training images.
@@ -123,6 +156,7 @@ impl TournamentPlanner<'_, '_> {
             range: None,
             mix: Vec::new(),
             lessons: None,
+            teaching: None,
         }
     }
 
@@ -160,12 +194,30 @@ impl TournamentPlanner<'_, '_> {
         (of_spec >> u32::from(halves)).max(2)
     }
 
+    /// One with the harmless flips and turns, and with the teacher's answers.
+    pub(super) fn taught_piece(&self, entrant: &Entrant, piece: Piece) -> TrainTask {
+        let mut task = self.piece_with(
+            entrant,
+            piece,
+            self.mirroring.unwrap_or_default(),
+            self.taught_images(),
+        );
+        // Otherwise each piece would begin with the same ones, and the images that join them would tilt the mixture.
+        task.images.train = self.draft.build.images.train;
+        task.teaching = self.teaching.clone().map(Box::new);
+        task
+    }
+
     /// `mirroring` has the flips and turns.
     pub(super) fn piece(&self, entrant: &Entrant, piece: Piece, mirroring: Augment) -> TrainTask {
+        self.piece_with(entrant, piece, mirroring, 0)
+    }
+
+    fn piece_with(&self, entrant: &Entrant, piece: Piece, mirroring: Augment, unlabelled: u32) -> TrainTask {
         let build = self.draft.build;
         let variant = &entrant.variant;
         let frozen = entrant.style.frozen();
-        let available = build.images.train + piece.validation_images;
+        let available = build.images.train + piece.validation_images + unlabelled;
         let pace = Pace {
             step: step_share(frozen) * entrant.pace.step,
             ..entrant.pace
@@ -255,8 +307,15 @@ impl TournamentPlanner<'_, '_> {
         } else {
             moved
         };
-        let choices = [preferred, unturned(preferred), unturned(spec)]
-            .map(|augment| augment.in_format(entrant.format, build.size));
+        let stronger = strengthened(preferred, entrant.augmentation, build);
+        let choices = [
+            stronger,
+            unturned(stronger),
+            preferred,
+            unturned(preferred),
+            unturned(spec),
+        ]
+        .map(|augment| augment.in_format(entrant.format, build.size));
         let is_possible =
             |augment: &Augment| augment.check(entrant.format, build.size, build.channels).is_ok();
         choices.into_iter().find(is_possible).unwrap_or_default()

@@ -2,9 +2,10 @@
 
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Role, Training};
-use super::findings::{Standing, Standings};
+use super::findings::{BranchSettings, EarlyEnd, PreviousUse, Standing, Standings, Unspent};
 use super::gpu::has_gpu;
 use super::recipe::Style;
+use super::variant::Origin;
 use crate::build::Build;
 use crate::confirm::recipe::{Recipe, Recipes};
 use crate::findings::BestSoFar;
@@ -24,7 +25,8 @@ impl TournamentPlanner<'_, '_> {
         if self.test.is_none() {
             return;
         }
-        let standings = self.standings();
+        let mut standings = self.standings();
+        standings.unspent = self.unspent().filter(|_| !is_running);
         let best = self.best_so_far();
         let final_test = best
             .as_ref()
@@ -64,14 +66,35 @@ impl TournamentPlanner<'_, '_> {
         }
     }
 
-    /// An ample budget is not spent, because the epochs end the winner's training.
+    /// `None` also if a failure has left the budget unspent.
+    fn unspent(&self) -> Option<Unspent> {
+        let (winner, _) = self.winner()?;
+        let has_had_epochs = self.entrants[winner.entrant].images_seen as f64 >= 0.9 * self.images_max();
+        let reason = match self.early_end {
+            Some(reason @ (EarlyEnd::NoGain | EarlyEnd::NoErrors)) => reason,
+            _ if !has_had_epochs => return None,
+            Some(reason) if self.joint.beyond_epochs => reason,
+            _ => EarlyEnd::Epochs,
+        };
+        Some(Unspent {
+            amount: self.purse.unspent_after(self.seconds_for_last_test())?,
+            reason,
+        })
+    }
+
+    /// An ample budget is not spent, because the winner's training ends with its epochs, or when it no longer improves.
     fn expected_seconds(&self) -> f64 {
         // The rungs then add about this share of that training.
         let rungs_share = if has_gpu(self.draft.build) { 5.0 } else { 0.8 };
-        let Some((best, _)) = self.best() else {
+        // The same for the generations, if the second or third gains nothing.
+        const GENERATIONS_SHARE: f64 = 8.0;
+        let Some((best, accuracy)) = self.best() else {
             return self.seconds_ahead;
         };
-        let of_winner = self.images_max() * self.entrants[best.entrant].pace.step;
+        let has_generations =
+            self.joint.beyond_epochs && self.early_end.is_none() && self.has_enough_errors(accuracy);
+        let rungs_share = rungs_share + GENERATIONS_SHARE * f64::from(has_generations);
+        let of_winner = self.images_max().max(self.generation_images) * self.entrants[best.entrant].pace.step;
         self.seconds_ahead.min(
             (1.0 + rungs_share) * of_winner + self.seconds_for_chain(best.entrant) + self.seconds_for_tests(),
         )
@@ -139,6 +162,10 @@ impl TournamentPlanner<'_, '_> {
             seconds: own.seconds,
             images_seen: own.images_seen,
             images_per_second: own.has_steps.then(|| 1.0 / own.pace.step),
+            branch: own.is_branch.then_some(BranchSettings {
+                rate_share: own.rate_share,
+                augmentation: own.augmentation,
+            }),
         };
         Standings {
             entrants: trained.into_iter().map(standing).collect(),
@@ -153,6 +180,14 @@ impl TournamentPlanner<'_, '_> {
             choosing_images: self.choosing_images.unwrap_or(0),
             lose: self.limits().lose,
             bytes_max: self.limits().bytes,
+            teacher: self.teacher.as_ref().map(|teacher| teacher.result.clone()),
+            unlabelled: self.unlabelled_use(),
+            previous: self.tournament.previous.as_ref().map(|previous| PreviousUse {
+                build: previous.build.clone(),
+                has_entered: self.previous().is_some(),
+                has_won: leader.is_some_and(|at| self.entrants[at].variant.origin == Origin::Previous),
+            }),
+            unspent: None,
         }
     }
 

@@ -1,7 +1,8 @@
 //! Rounds: tasks that run side by side, and that all end before the next ones are sized.
 
 use super::TournamentPlanner;
-use super::entrant::{HARM, Role, Training};
+use super::entrant::{Role, Training};
+use super::noise::harm;
 use crate::plan::Stage;
 use crate::plan::draft::WantedTask;
 use imgcalc_shared::dataset::Subset;
@@ -74,6 +75,18 @@ impl<'a> TournamentPlanner<'_, 'a> {
             validation: most.validation.max(task.images.validation).max(joined(task)),
             ..task.images
         });
+        if let Some(unlabelled) = tasks.iter().find_map(|task| task.unlabelled()) {
+            let task = ColumnsTask {
+                dataset: unlabelled.dataset,
+                formats: vec![format],
+                images: Subset::first(unlabelled.images, 0, 0),
+                row_groups: None,
+            };
+            // A training waits for only one such task, and makes what this one has failed to.
+            if !self.share_columns(&task) || !self.want(None, Task::Columns(task), Stage::Nets).has_ended() {
+                return Err(());
+            }
+        }
         let task = ColumnsTask {
             dataset: self.draft.build.dataset,
             formats: vec![format],
@@ -182,7 +195,8 @@ impl<'a> TournamentPlanner<'_, 'a> {
             let Some((_, accuracy)) = best else {
                 return Some((training, training.accuracy));
             };
-            let slack = HARM * f64::from(training.role == Role::Final && training.is_annealed());
+            let slack = harm(accuracy, training.task.images.validation)
+                * f64::from(training.role == Role::Final && training.is_annealed());
             let own = if training.has_seen_validation() {
                 0.0
             } else {

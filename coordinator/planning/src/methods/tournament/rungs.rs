@@ -2,23 +2,29 @@
 
 use super::TournamentPlanner;
 use super::entrant::Entrant;
-use super::field::Origin;
 use super::gpu::has_gpu;
+use super::noise::standard_error;
 use super::pool::{Slot, filling};
 use super::recipe::Style;
 use super::rounds::Halt;
+use super::variant::Origin;
+use imgcalc_shared::training::WholeNet;
 
 /// The share of the budget that is kept for the winner's last rung, for its training after that, and for its chain.
 pub(super) const WINNER_SHARE: f64 = 0.66;
 /// The first rung has as many entrants as can each take this many steps, or see all images this many times. Fewer would show nothing.
 const RUNG_STEPS: f64 = 80.0;
 const RUNG_EPOCHS: f64 = 2.0;
+/// With fewer validation images, the differences between gentle trainings are mostly luck.
+const RANKING_IMAGES_MIN: u32 = 100;
 const FIRST_RUNG_MAX: usize = 12;
 const PROMOTED_DIVISOR: usize = 3;
 /// On GPUs, the epochs often end the winner's training long before the budget. What it cannot use pays for up to so many entrants in
 /// the first and in the last rung. The winner keeps this many times its expected time.
 const GPU_RUNGS_MAX: [usize; 2] = [24, 8];
 const WINNER_MARGIN: f64 = 1.3;
+/// If it may train beyond its epochs, it keeps at least this part of its share.
+const GENERATIONS_SHARE: f64 = 0.7;
 /// Side by side, a fast net uses the time of the others for up to this many times its images.
 const FAST_NET_FACTOR: f64 = 1.5;
 /// An entrant's time grows with this power of the time of its steps. Equal times would favour cheap nets more than the long last
@@ -28,7 +34,7 @@ const COST_POWER: f64 = 0.5;
 const THOROUGH_IMAGES: f64 = 50_000.0;
 const THOROUGH_SIDE_SHARE: f64 = 0.6;
 /// Its steps take this many times as long as gentle ones.
-const THOROUGH_STEP_FACTOR: f64 = 1.5;
+pub(super) const THOROUGH_STEP_FACTOR: f64 = 1.5;
 /// Its errors count with this share while it is catching up with a gentle training on the same pictures.
 const THOROUGH_ERROR_SHARE: f64 = 0.67;
 
@@ -51,7 +57,9 @@ impl TournamentPlanner<'_, '_> {
             let idle_factor = self
                 .purse
                 .idle_factor(self.team_for(&self.entrants[at], training).into());
-            for_winner = for_winner.min(idle_factor * training + self.seconds_for_chain(at));
+            let for_generations = GENERATIONS_SHARE * f64::from(self.joint.beyond_epochs) * for_winner;
+            for_winner =
+                for_winner.min((idle_factor * training).max(for_generations) + self.seconds_for_chain(at));
         }
         (self.purse.left() - for_winner - self.seconds_for_tests()).max(0.0)
     }
@@ -177,15 +185,24 @@ impl TournamentPlanner<'_, '_> {
             self.end_round()?;
             ranked[..count].sort_by(|&a, &b| self.prospect(b).total_cmp(&self.prospect(a)));
         }
-        // The first answer may win without a place in the rungs. It has had a head start, so it must lead by a standard error.
         let started = self.trainings.first().map(|training| training.entrant);
         if let Some(place) = ranked.iter().position(|&at| Some(at) == started)
-            && let [first, leader] = [place, 0].map(|place| self.prospect(ranked[place]).max(0.0))
-            && first - leader > (leader * (1.0 - leader) / f64::from(self.validation_images)).sqrt()
+            && self.overtakes(ranked[place], ranked[0])
         {
             ranked[..=place].rotate_right(1);
         }
         Ok(ranked)
+    }
+
+    /// Whether the first answer wins instead of the leader of the rungs. It has had a head start, so it must lead by a standard error.
+    /// But a handful of validation images cannot rank gentle trainings, and MobileNetV3-Large is then the best guess.
+    fn overtakes(&self, first: usize, leader: usize) -> bool {
+        let is_best_guess = self.validation_images < RANKING_IMAGES_MIN
+            && self.entrants[first].variant.net == WholeNet::Mobilenetv3Large100.net()
+            && self.entrants[leader].style == Style::Gentle;
+        let [first, leader] = [first, leader].map(|at| self.prospect(at).max(0.0));
+        let errors = if is_best_guess { -2.0 } else { 1.0 };
+        first - leader > errors * standard_error(leader, self.validation_images)
     }
 
     /// Its merit, allowing for the slow start of a thorough training. A gentle one has most of its accuracy after a short rung.
@@ -249,7 +266,7 @@ impl TournamentPlanner<'_, '_> {
             .copied();
 
         let thorough_from = if truncated.is_empty() { &gentle } else { &truncated };
-        let mut turns = Vec::new();
+        let mut turns = Vec::from_iter(self.previous().map(|at| (at, false)));
         for nth in 0..field.len() {
             turns.extend(gentle.get(2 * nth).map(|&at| (at, false)));
             turns.extend(thorough_from.get(nth).map(|&at| (at, true)));
@@ -307,7 +324,7 @@ impl TournamentPlanner<'_, '_> {
             .min(1.0);
         let mut formats = self.timings.formats_for(build, &twin.variant).into_iter();
         if let Some(format) = formats.rfind(|&format| area(format) >= least_area) {
-            twin.shrink(format, area(format));
+            twin.resize(format, area(format));
         }
         self.entrants.push(twin);
         self.entrants.len() - 1

@@ -1,17 +1,27 @@
 //! What a build needs for a tournament, and which specs get one.
 
+use super::chain::effort::CHOOSING_IMAGES;
 use crate::build::Build;
 use crate::methods::joint::spec::has_usual_trials;
 use crate::search::NetAlgorithm;
-use crate::spec::{Spec, Surroundings};
+use crate::spec::{DatasetFacts, Spec, Surroundings};
+use imgcalc_shared::dataset::UNLABELLED;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::field::{FieldError, ensure};
+use imgcalc_shared::field::{FieldError, ensure, within};
+use imgcalc_shared::net::{ScriptFacts, WeightsFacts};
 use imgcalc_shared::serving::ServingDevice;
-use imgcalc_shared::task::Start;
-use imgcalc_shared::training::{Normalisation, Representation, WholeNet};
+use imgcalc_shared::task::{Start, Unlabelled};
+use imgcalc_shared::training::{Net, Normalisation, Representation, WholeNet};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
-/// Only `named` is part of the build's identity. The same command therefore continues a build, whatever the Hub offers by then.
+/// The model on the Hugging Face Hub that teaches, and its name in sentences.
+pub const DINO: &str = "facebook/dinov2-small";
+pub(super) const DINO_TITLE: &str = "DINOv2-Small";
+/// The largest side of its pictures.
+pub const DINO_SIDE: u32 = 224;
+
+/// Only `named`, `unlabelled` and `previous` are part of the build's identity. The same command therefore continues a build, whatever the Hub offers by then.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tournament {
@@ -31,6 +41,65 @@ pub struct Tournament {
     pub row_group: u32,
     #[serde(default)]
     pub node: Node,
+    /// [`DINO`], if the base had it when the build was submitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub teacher: Option<TeacherScript>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlabelled: Option<Unlabelled>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Previous<WeightsFacts>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TeacherScript {
+    pub digest: Digest,
+    pub normalisation: Normalisation,
+}
+
+/// `[search.previous]`: the winner of an earlier search. A spec has the name of its weights, and a build has their facts.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Previous<Weights> {
+    /// The id of that search.
+    pub build: String,
+    pub weights: Weights,
+    /// The shorter side of its pictures. It gets no larger ones.
+    pub side: u16,
+    /// Whether it was trained gently.
+    pub keeps_statistics: bool,
+    /// On the validation images of that search.
+    pub accuracy: f64,
+    /// The worker seconds that have gone into finding it.
+    pub seconds: f64,
+    /// Whether that was the same search on a smaller sample. `imgcalc find` then takes its cost off `--budget`.
+    #[serde(default)]
+    pub shares_budget: bool,
+}
+
+impl<Weights> Previous<Weights> {
+    pub fn with_weights<Other>(&self, weights: Other) -> Previous<Other> {
+        Previous {
+            build: self.build.clone(),
+            weights,
+            side: self.side,
+            keeps_statistics: self.keeps_statistics,
+            accuracy: self.accuracy,
+            seconds: self.seconds,
+            shares_budget: self.shares_budget,
+        }
+    }
+}
+
+/// What the base has of the things that a tournament learns from, beside the dataset and the shelf.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SourcesToLearn {
+    /// [`DINO`].
+    pub teacher: Option<ScriptFacts>,
+    /// The dataset of `search.unlabelled`.
+    pub unlabelled: Option<DatasetFacts>,
+    /// The weights of `search.previous`.
+    pub previous: Option<WeightsFacts>,
 }
 
 /// How the workers of a build are grouped. For both numbers, 0 means 1.
@@ -54,14 +123,47 @@ pub struct ShelfWeights {
 impl Tournament {
     /// The part that tells builds apart.
     pub(crate) fn identity(&self) -> Option<Tournament> {
-        Some(Tournament {
-            named: Some(self.named.clone()?),
+        let identity = Tournament {
+            named: self.named.clone(),
+            unlabelled: self.unlabelled,
+            previous: self.previous.clone(),
             ..Tournament::default()
-        })
+        };
+        (identity != Tournament::default()).then_some(identity)
+    }
+
+    /// The digests of the weights, the script and the further dataset that it needs in the base.
+    pub fn uses(&self) -> impl Iterator<Item = Digest> {
+        let others = [
+            self.teacher.map(|script| script.digest),
+            self.unlabelled.map(|unlabelled| unlabelled.dataset),
+            self.previous.as_ref().map(|previous| previous.weights.digest),
+        ];
+        let shelf = self.shelf.iter().map(|weights| weights.digest);
+        shelf.chain(others.into_iter().flatten())
     }
 }
 
 impl Build {
+    /// Its dataset, and that of its unlabelled images.
+    pub fn datasets(&self) -> impl Iterator<Item = Digest> + use<> {
+        let unlabelled = self
+            .tournament
+            .as_ref()
+            .and_then(|tournament| tournament.unlabelled);
+        std::iter::once(self.dataset).chain(unlabelled.map(|unlabelled| unlabelled.dataset))
+    }
+
+    /// The places in the validation split of the images that its winner may be trained on.
+    pub fn learned_validation_images(&self) -> Range<u32> {
+        let joinable = self
+            .tournament
+            .as_ref()
+            .map_or(0, |tournament| tournament.validation_images);
+        let first = self.images.validation_from;
+        first..first + joinable.saturating_sub(CHOOSING_IMAGES[0])
+    }
+
     /// The same build, planned for such machines.
     pub fn on_nodes(mut self, node: Node) -> Build {
         if let Some(tournament) = &mut self.tournament {
@@ -82,6 +184,11 @@ impl Spec {
                 && (self.net.detector().is_none() || is_backbone)
         };
         WholeNet::SHELF.into_iter().filter(is_wanted).collect()
+    }
+
+    /// Whether [`DINO`] may teach. A spec that names its shelf wants no other pretrained net.
+    pub fn allows_dino(&self) -> bool {
+        !self.shelf().is_empty() && self.search.shelf.is_none() && self.net.detector().is_none()
     }
 }
 
@@ -121,6 +228,18 @@ pub(crate) fn resolve(
         (
             "search.joint.serve_cores",
             joint.serve_cores.map(|cores| cores.to_string()),
+        ),
+        (
+            "search.joint.beyond_epochs",
+            joint.beyond_epochs.then(|| "true".into()),
+        ),
+        (
+            "search.unlabelled",
+            spec.search.unlabelled.as_ref().map(|name| format!("{name:?}")),
+        ),
+        (
+            "search.previous",
+            spec.search.previous.as_ref().map(|_| "{…}".into()),
         ),
         (
             "search.joint.keep_batches",
@@ -176,6 +295,14 @@ pub(crate) fn resolve(
             build.images.validation
         },
         row_group: surroundings.dataset.source.row_group,
+        teacher: surroundings.sources.teacher.as_ref().and_then(|script| {
+            Some(TeacherScript {
+                digest: script.digest,
+                normalisation: script.pretrained?,
+            })
+        }),
+        unlabelled: unlabelled(spec, surroundings)?,
+        previous: previous(spec, build, surroundings)?,
         ..Tournament::default()
     };
     for net in spec.shelf() {
@@ -190,4 +317,76 @@ pub(crate) fn resolve(
         }
     }
     Ok(Some(tournament))
+}
+
+fn unlabelled(spec: &Spec, surroundings: &Surroundings) -> Result<Option<Unlabelled>, FieldError> {
+    let Some((name, images)) = spec
+        .search
+        .unlabelled
+        .as_ref()
+        .zip(surroundings.sources.unlabelled.as_ref())
+    else {
+        return Ok(None);
+    };
+    let labelled = &surroundings.dataset;
+    let refuse_unless = |holds: bool, why: &str| ensure(holds, "search.unlabelled", format!("{name:?}"), why);
+    refuse_unless(
+        spec.net.detector().is_none(),
+        "only a classifier learns from unlabelled images",
+    )?;
+    refuse_unless(
+        images.source.class_names == [UNLABELLED],
+        "that dataset has labels; `imgcalc find --unlabelled` imports one without",
+    )?;
+    refuse_unless(
+        (images.size, images.channels) == (labelled.size, labelled.channels),
+        "its images must have the size and the channels of the labelled ones",
+    )?;
+    Ok(Some(Unlabelled {
+        dataset: images.digest,
+        images: images.splits.train,
+    }))
+}
+
+fn previous(
+    spec: &Spec,
+    build: &Build,
+    surroundings: &Surroundings,
+) -> Result<Option<Previous<WeightsFacts>>, FieldError> {
+    let Some((previous, weights)) = spec
+        .search
+        .previous
+        .as_ref()
+        .zip(surroundings.sources.previous.as_ref())
+    else {
+        return Ok(None);
+    };
+    within("search.previous.side", previous.side, 1..=u16::MAX)?;
+    within("search.previous.accuracy", previous.accuracy, 0.0..=1.0)?;
+    within("search.previous.seconds", previous.seconds, 0.0..=1e12)?;
+    let refuse_unless = |holds: bool, why: &str| {
+        ensure(
+            holds,
+            "search.previous.build",
+            format!("{:?}", previous.build),
+            why,
+        )
+    };
+    refuse_unless(
+        weights.net.truth() == build.net.truth(),
+        "its winner and this search's net do not find the same things: classes, boxes or masks",
+    )?;
+    refuse_unless(
+        weights.channels == build.channels,
+        "one of the two searches has grey images, and the other has colour; give both the same --net",
+    )?;
+    refuse_unless(
+        !matches!(weights.net, Net::Torchscript { .. }) || weights.net == build.net,
+        "its winner is the net that it was given; name that one with --net here too",
+    )?;
+    refuse_unless(
+        matches!(weights.representation, Representation::Picture(_)),
+        "its winner does not read pictures",
+    )?;
+    Ok(Some(previous.with_weights(weights.clone())))
 }

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 /// The training images of ImageNet.
 pub const IMAGENET: u32 = 1_281_167;
 /// A search whose limit leaves room for all nets of the shelf, served by a GPU with eight cores.
-pub const FIELDS: &str = "net.name = 'resnet18'\nsearch.joint.time = '1x jpeg'\nsearch.joint.serve_cores = 8";
+pub const FIELDS: &str = "net.name = 'resnet18'\nsearch.joint.time = '1x jpeg'\nsearch.joint.serve_cores = 8\nsearch.joint.beyond_epochs = true";
 
 const CLASS: &str = "gpu-simulated-108sm-cpu-simulated-t12";
 const ROW_GROUP: u32 = 256;

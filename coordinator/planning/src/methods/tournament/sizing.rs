@@ -3,9 +3,9 @@
 
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Pace};
-use super::field::Variant;
 use super::gpu::{self, has_gpu};
 use super::rounds::Halt;
+use super::variant::Variant;
 use crate::build::Build;
 use crate::methods::joint::timing::{inference, limit_us};
 use crate::plan::Stage;
@@ -24,6 +24,10 @@ const HOPE: f64 = 2.5;
 /// A forward pass in the engine takes about this many times as long as in ONNX Runtime, and gains this power of more threads.
 const ENGINE_FACTOR: f64 = 2.0;
 const THREADS_POWER: f64 = 0.7;
+/// For large nets, that guess is about this many times too long.
+const DENSE_FACTOR: f64 = 1.5;
+/// The least that one thread of a CPU is taken to compute with such nets.
+const OPERATIONS_PER_SECOND_MIN: f64 = 4e10;
 /// The share of the budget for all timings. The winner's later ones are expected to take this many times the reference's.
 const TIMINGS_SHARE: f64 = 0.1;
 const LATER_TIMINGS: f64 = 6.5;
@@ -229,6 +233,24 @@ impl Timings {
             .typical?
             .scaled(build, &variant.net, self.first_guess(build, variant)?);
         Some(self.pace(build, timing))
+    }
+
+    /// The seconds that the engine is likely to take for an image, with a net that is not timed.
+    pub(super) fn likely_forward(&self, build: &Build, net: &Net, shape: InputShape) -> f64 {
+        let area = shape.values() as f64 / build.pixel_shape().values() as f64;
+        let pace = if has_gpu(build) {
+            gpu::guessed_pace(build, operations(net, shape), area)
+        } else {
+            let factor = operations(net, shape) / operations(&build.net, build.pixel_shape());
+            // A small reference spends its time on other things than operations.
+            let rate = OPERATIONS_PER_SECOND_MIN * f64::from(build.threads.max(1)).powf(THREADS_POWER);
+            let forward = factor * self.reference_pace.forward / DENSE_FACTOR;
+            Pace::guessed(
+                self.reference_pace.read,
+                forward.min(operations(net, shape) / rate),
+            )
+        };
+        pace.read + self.gpu_slowness * pace.forward
     }
 
     pub(super) fn formats_for(&self, build: &Build, variant: &Variant) -> Vec<Format> {

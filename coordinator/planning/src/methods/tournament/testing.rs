@@ -109,6 +109,12 @@ pub fn run(build: &Build, task: &Task, slowness: f64) -> (Outcome, f64) {
             scores.bytes = bytes;
             scores.confidence = 0.9 - loss;
         }
+        (Task::Teach(teach), _) if let Some(viewer) = teach.viewer() => {
+            seconds += f64::from(teach.images_seen())
+                * 3.0
+                * task.cost(build.size)
+                * forward(&viewer.net, Input::Pixels)
+        }
         (Task::Table(task), _) => {
             seconds += 5.0
                 * f64::from(TableTask::SENSITIVITY_IMAGES)

@@ -1,6 +1,8 @@
 //! Tournaments on one made-up worker, in virtual time and under the rulings of their budgets.
 
 mod chain;
+mod generations;
+mod learning;
 
 use super::testing::{DETECTOR, QUARTER, build, inference_time, run};
 use crate::budget::{CutScope, Limit, Spending};

@@ -74,6 +74,7 @@ pub(super) fn plan(draft: &mut Draft, search: &HyperSearch) -> Result<(), Pendin
         range: None,
         mix: Vec::new(),
         lessons: None,
+        teaching: None,
     };
     run(draft, search, template, format, time_us)
 }

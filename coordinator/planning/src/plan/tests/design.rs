@@ -64,6 +64,7 @@ fn the_reference_sees_only_pixels_and_takes_as_many_steps_as_any_finalist() {
         TrainTask {
             mix: Vec::new(),
             lessons: None,
+            teaching: None,
             ..(*shared).clone()
         }
     );

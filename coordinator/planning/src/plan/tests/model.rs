@@ -67,6 +67,7 @@ pub(super) fn resolved_in(
     let surroundings = Surroundings {
         base: "file:///base".into(),
         shelf: Vec::new(),
+        sources: Default::default(),
         dataset: DatasetFacts {
             digest,
             size,

@@ -34,13 +34,17 @@ fn fit_with(examples: Examples, classes: u16, temperature: f64, link: Link) -> L
         .map(|row| (0..classes).zip(row.iter().copied()).collect())
         .collect();
     let features = Array2::from_shape_vec((targets.len(), width), features).expect("a row for each image");
-    let recipe = Recipe {
+    let (weights, biases) =
+        Head::fit_with(recipe(temperature), features, &targets, outputs, link, None).layer(width);
+    Linear { weights, biases }
+}
+
+pub(in crate::stages) fn recipe(temperature: f64) -> Recipe {
+    Recipe {
         temperature: temperature as f32,
         penalty: PENALTY,
         // The whole net learns on from more images, which may have any class.
         learned_from: 0.0,
         has_common_scale: true,
-    };
-    let (weights, biases) = Head::fit_with(recipe, features, &targets, outputs, link, None).layer(width);
-    Linear { weights, biases }
+    }
 }

@@ -347,7 +347,12 @@ pub(super) fn in_pieces(
 }
 
 /// A reader for arbitrary runs of images.
-fn reader(base: &Base, manifest: &Manifest, images: Subset, input: Input) -> Result<Reader, Failure> {
+pub(super) fn reader(
+    base: &Base,
+    manifest: &Manifest,
+    images: Subset,
+    input: Input,
+) -> Result<Reader, Failure> {
     let (base, manifest, values) = (base.clone(), manifest.clone(), shape(manifest, input)?.values());
     let columns = match input {
         Input::Format(format) => Some((columns::stored_or_made(&base, &manifest, format, images)?, format)),

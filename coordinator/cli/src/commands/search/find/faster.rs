@@ -1,8 +1,8 @@
 //! `imgcalc find --faster`: its options, and the table of the spec that they become.
 
 use super::Args;
-use super::net::add_script;
 use crate::run::build::Cost;
+use crate::run::weights::add_script;
 use crate::run::weights::{CHEAP, add_weights, name_of};
 use crate::run::worker_program::ask_with;
 use crate::show::output::Exit;

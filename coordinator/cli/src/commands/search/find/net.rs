@@ -1,15 +1,13 @@
 //! The net that `imgcalc find` trains, and its pretrained weights.
 
 use super::spec::Recipe;
-use crate::run::weights::{CHEAP, add_weights, name_of};
-use crate::run::worker_program;
+use crate::run::weights::{CHEAP, add_script, add_weights, name_of};
 use crate::show::output::Exit;
 use anyhow::ensure;
-use imgcalc_data::{Base, hub, nets};
+use imgcalc_data::{Base, hub};
 use imgcalc_planning::spec::preset;
 use imgcalc_program::{note, printable};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::net::{SCRIPT_SIDE_MAX, ScriptFacts};
 use imgcalc_shared::training::{Net, WholeNet};
 use std::path::Path;
 use std::process::Stdio;
@@ -116,27 +114,4 @@ impl Named {
             Err(why) => Err(why),
         }
     }
-}
-
-pub(super) fn add_script(
-    base: &Base,
-    source: &str,
-    name: String,
-    size: Size,
-    stderr: Stdio,
-) -> anyhow::Result<ScriptFacts> {
-    let side = size.height.max(size.width).min(SCRIPT_SIDE_MAX.into());
-    if let Ok(facts) = nets::script_by_name(base, &name)
-        && !Path::new(source).exists()
-        && facts.sides.last().is_some_and(|run| u32::from(run.last) >= side)
-    {
-        return Ok(facts);
-    }
-    let options = [
-        ("base", base.url().into()),
-        ("name", name),
-        ("side-max", side.to_string()),
-        ("seconds-max", "300".into()),
-    ];
-    worker_program::ask_with(stderr, "add-net", options, Path::new(source))
 }

@@ -10,7 +10,7 @@ use imgcalc_coordinator::view::Overview;
 use imgcalc_data::Base;
 use imgcalc_planning::build::class_threads;
 use imgcalc_program::{arguments, note, printable};
-use imgcalc_shared::profile::commonest_class;
+use imgcalc_shared::profile::{class_has_gpu, commonest_class};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::block_in_place;
@@ -49,6 +49,15 @@ impl Site {
             Site::Group { class, .. } => class.clone(),
             Site::Here | Site::Pools(_) => None,
         }
+    }
+
+    /// `None` if the workers run on this machine. A pool elsewhere counts as having GPUs, unless it names its class.
+    pub(super) fn has_gpus(&self) -> Option<bool> {
+        let pool = self.pools()?.pool.first()?;
+        pool.hardware
+            .as_deref()
+            .map(class_has_gpu)
+            .or((!pool.is_local()).then_some(true))
     }
 
     /// The threads of a worker elsewhere, for the trainings of a new build.

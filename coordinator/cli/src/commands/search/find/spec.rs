@@ -2,6 +2,7 @@
 
 use imgcalc_client::spec_file::{self, SpecFile};
 use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::methods::tournament::settings::Previous;
 use imgcalc_planning::search::JointSearch;
 use imgcalc_planning::spec::{DatasetFacts, net_table, preset};
 use imgcalc_shared::format::Size;
@@ -26,6 +27,9 @@ pub(super) struct Recipe {
     /// The joint search that takes the place of a design.
     pub(super) joint: Option<JointSearch>,
     pub(super) shelf: Option<Vec<WholeNet>>,
+    /// The name of the dataset with unlabelled images.
+    pub(super) unlabelled: Option<String>,
+    pub(super) previous: Option<Previous<String>>,
     pub(super) seed: Option<u32>,
     /// The images in a timed batch.
     pub(super) batch: Option<u32>,
@@ -52,6 +56,7 @@ impl Recipe {
         }
         let joint = self.joint.unwrap_or_default();
         for (field, value) in [
+            ("beyond_epochs", joint.beyond_epochs.then(|| "true".into())),
             ("bytes", joint.bytes.map(|bytes| format!("{bytes:?}"))),
             ("lose", joint.lose.map(|lose| format!("{lose:?}"))),
             ("serve_cores", joint.serve_cores.map(|cores| cores.to_string())),
@@ -76,9 +81,20 @@ impl Recipe {
                 format!("{preset}lose = {:?}\nfor = \"{}\"\n", self.lose, self.goal.name()),
             )
         };
+        let mut search = String::new();
         if let Some(shelf) = &self.shelf {
             let names = Vec::from_iter(shelf.iter().map(|net| net.net().name()));
-            tables += &format!("\n[search]\nshelf = {names:?}\n");
+            search += &format!("shelf = {names:?}\n");
+        }
+        if let Some(name) = &self.unlabelled {
+            search += &format!("unlabelled = {name:?}\n");
+        }
+        if !search.is_empty() {
+            tables += &format!("\n[search]\n{search}");
+        }
+        if let Some(previous) = &self.previous {
+            let fields = toml::to_string(previous).expect("its fields are numbers and strings");
+            tables += &format!("\n[search.previous]\n{fields}");
         }
         if let Some(batch) = self.batch {
             tables += &format!("\n[profile]\nbatch = {batch}\n");

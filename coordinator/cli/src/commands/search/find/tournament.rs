@@ -1,23 +1,13 @@
-//! What `imgcalc find --time` adds to a search: its options, and a sample and a split that leave the winner most of the images.
+//! What `imgcalc find --time` adds to a search: its options, and their checks.
 
-use super::{Args, CLASS_IMAGES, LIMIT};
-use crate::run::gpus;
+use super::Args;
+use crate::run::{gpus, source};
 use anyhow::ensure;
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use imgcalc_client::target::Target;
-use imgcalc_shared::dataset::Splits;
-use imgcalc_shared::format::Size;
 use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::training::WholeNet;
-
-/// The numbers of images that suffice to choose a net and to test it, and the same for an average class.
-const CHOOSING_IMAGES: u32 = 1_000;
-const TEST_IMAGES: u32 = 2_000;
-const HELD_OUT_CLASS_IMAGES: u32 = 10;
-/// The largest percentage that is held out for either.
-const HELD_OUT_MAX: u32 = 15;
-/// Smaller pictures raise the default limit on the images until they have as many pixels together, at most by this factor.
-const LIMIT_PIXELS: u32 = LIMIT * 224 * 224;
-const LIMIT_FACTOR_MAX: u32 = 5;
+use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TournamentArgs {
@@ -26,6 +16,11 @@ pub(super) struct TournamentArgs {
     /// They are mobilenet_v4_conv_small, mobilenetv3_small_100, mobilenetv3_large_100, efficientnet_b0, resnet18 and resnet50.
     #[arg(long, value_name = "NET,…", requires = "time", value_parser = parse_shelf)]
     pub(super) shelf: Option<Shelf>,
+    /// With --time, more images to learn from, which need no labels. A teacher labels them.
+    ///
+    /// They may be in any kind of source. None becomes a validation or test image, and near-duplicates of those are left out.
+    #[arg(long, alias = "unlabeled", value_name = "SOURCE", requires = "time", value_parser = OsStringValueParser::new().try_map(source::place))]
+    pub(super) unlabelled: Option<PathBuf>,
     /// With --time, the most bytes for an image, such as 2kB. This comes before --lose.
     #[arg(long, value_name = "SIZE", requires = "time", value_parser = imgcalc_client::units::parse_bytes)]
     pub(super) bytes: Option<f64>,
@@ -110,46 +105,9 @@ impl Args {
     }
 }
 
-/// The default limit on the images from each of the source's splits.
-pub(super) fn limit(size: Size, classes: u32) -> u32 {
-    let by_pixels = LIMIT_PIXELS / size.height.saturating_mul(size.width).max(1);
-    by_pixels
-        .clamp(LIMIT, LIMIT_FACTOR_MAX * LIMIT)
-        .max(CLASS_IMAGES * classes)
-}
-
-/// The percentages of the training images that become validation and test images, where the source has none.
-pub(super) fn held_out(images: Splits, classes: u32) -> [u32; 2] {
-    let percent = |enough: u32| {
-        let wanted = u64::from(enough.max(HELD_OUT_CLASS_IMAGES * classes));
-        ((100 * wanted).div_ceil(images.train.max(1).into()) as u32).clamp(1, HELD_OUT_MAX)
-    };
-    [
-        percent(CHOOSING_IMAGES),
-        if images.test > 0 { 0 } else { percent(TEST_IMAGES) },
-    ]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn no_more_images_are_held_out_than_choosing_and_testing_need() {
-        for (train, test, classes, expected) in [
-            (20_000, 0, 10, [5, 10]),
-            (20_000, 7_000, 10, [5, 0]),
-            (3_000, 0, 43, [15, 15]),
-            (100_000, 0, 1_000, [10, 10]),
-        ] {
-            let images = Splits {
-                train,
-                validation: 0,
-                test,
-            };
-            assert_eq!(held_out(images, classes), expected);
-        }
-    }
 
     #[test]
     fn the_shelf_is_named_by_its_nets_or_as_none() {

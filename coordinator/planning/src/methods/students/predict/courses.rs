@@ -146,6 +146,7 @@ impl<'a> Job<'a> {
             threads: 1,
             range: None,
             mix: Vec::new(),
+            teaching: None,
             lessons: Some(lessons.into()),
         }
     }

@@ -171,6 +171,7 @@ pub(crate) fn training(
         threads: build.threads,
         range: None,
         mix: Vec::new(),
+        teaching: None,
         lessons: Some(lessons.clone().into()),
     })
 }

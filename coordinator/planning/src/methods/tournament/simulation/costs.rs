@@ -65,6 +65,9 @@ impl<'a> Costs<'a> {
                 self.timing(task, &mut times.rows)
             }
             (Task::Evaluate(task), _) => passes(&task.net, task.input, task.images.total()),
+            (Task::Teach(task), _) if let Some(viewer) = task.viewer() => {
+                passes(&viewer.net, Input::Pixels, task.images_seen())
+            }
             (Task::Score(task), _) => passes(&task.shared.net, task.input, task.shared.images.validation),
             (Task::Table(task), _) => passes(
                 &task.shared.net,

@@ -25,10 +25,10 @@ fn batches(run: &Simulated) -> Vec<(&Hyper, usize)> {
 }
 
 #[test]
-fn eight_gpus_spend_a_budget_six_times_as_fast_and_train_the_winner_nearly_as_far() {
+fn eight_gpus_spend_a_budget_five_times_as_fast_and_train_the_winner_nearly_as_far() {
     let [alone, together] = [1, 8].map(|gpus| search(IMAGENET, 8.0 * HOUR).run(1, gpus).unwrap());
     assert!(
-        alone.length > 6.0 * together.length,
+        alone.length > 5.0 * together.length,
         "{} s and {} s",
         alone.length,
         together.length
