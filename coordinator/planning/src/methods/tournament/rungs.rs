@@ -15,8 +15,9 @@ pub(super) const WINNER_SHARE: f64 = 0.66;
 /// The first rung has as many entrants as can each take this many steps, or see all images this many times. Fewer would show nothing.
 const RUNG_STEPS: f64 = 80.0;
 const RUNG_EPOCHS: f64 = 2.0;
-/// With fewer validation images, the differences between gentle trainings are mostly luck.
+/// With fewer validation images, the differences between good nets are mostly luck. Only the styles then compete, for this share of the epochs.
 const RANKING_IMAGES_MIN: u32 = 100;
+const STYLES_EPOCHS_SHARE: f64 = 0.2;
 const FIRST_RUNG_MAX: usize = 12;
 const PROMOTED_DIVISOR: usize = 3;
 /// On GPUs, the epochs often end the winner's training long before the budget. What it cannot use pays for up to so many entrants in
@@ -185,24 +186,45 @@ impl TournamentPlanner<'_, '_> {
             self.end_round()?;
             ranked[..count].sort_by(|&a, &b| self.prospect(b).total_cmp(&self.prospect(a)));
         }
+        // The first answer may win without a place in the rungs. It has had a head start, so it must lead by a standard error.
         let started = self.trainings.first().map(|training| training.entrant);
         if let Some(place) = ranked.iter().position(|&at| Some(at) == started)
-            && self.overtakes(ranked[place], ranked[0])
+            && let [first, leader] = [place, 0].map(|place| self.prospect(ranked[place]).max(0.0))
+            && first - leader > standard_error(leader, self.validation_images)
         {
             ranked[..=place].rotate_right(1);
         }
         Ok(ranked)
     }
 
-    /// Whether the first answer wins instead of the leader of the rungs. It has had a head start, so it must lead by a standard error.
-    /// But a handful of validation images cannot rank gentle trainings, and MobileNetV3-Large is then the best guess.
-    fn overtakes(&self, first: usize, leader: usize) -> bool {
-        let is_best_guess = self.validation_images < RANKING_IMAGES_MIN
-            && self.entrants[first].variant.net == WholeNet::Mobilenetv3Large100.net()
-            && self.entrants[leader].style == Style::Gentle;
-        let [first, leader] = [first, leader].map(|at| self.prospect(at).max(0.0));
-        let errors = if is_best_guess { -2.0 } else { 1.0 };
-        first - leader > errors * standard_error(leader, self.validation_images)
+    /// The first answer, if it is MobileNetV3-Large and the validation images are too few to find a better net of the shelf.
+    pub(super) fn best_guess(&self) -> Option<usize> {
+        let first = self.trainings.first()?.entrant;
+        let has_own_net = || {
+            self.hopeful()
+                .iter()
+                .any(|(variant, _)| variant.origin != Origin::Shelf)
+        };
+        let is_large = self.entrants[first].variant.net == WholeNet::Mobilenetv3Large100.net();
+        (self.validation_images < RANKING_IMAGES_MIN && is_large && !has_own_net()).then_some(first)
+    }
+
+    /// A single rung between the two styles of a net. They differ so much that a few images can tell. Returns the better one first.
+    pub(super) fn run_styles(&mut self, at: usize) -> Result<Vec<usize>, Halt> {
+        let mut ranked = vec![at, self.thorough_twin(at)];
+        self.measure_paces(&ranked)?;
+        let seconds = self.seconds_for_losers() / 2.0;
+        if seconds > 0.0 {
+            self.want_rung(
+                &ranked,
+                self.workers(),
+                seconds,
+                STYLES_EPOCHS_SHARE * self.images_max(),
+            );
+            self.end_round()?;
+            ranked.sort_by(|&a, &b| self.prospect(b).total_cmp(&self.prospect(a)));
+        }
+        Ok(ranked)
     }
 
     /// Its merit, allowing for the slow start of a thorough training. A gentle one has most of its accuracy after a short rung.

@@ -175,3 +175,24 @@ fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_su
         }
     }
 }
+
+#[test]
+fn a_handful_of_validation_images_chooses_only_the_style_of_the_best_guess() {
+    let mut run = Run::usual(600.0);
+    run.build.images.validation = 15;
+    run.change = |task, mut outcome| {
+        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
+            let is_thorough = task
+                .hyper
+                .tuning_steps()
+                .is_some_and(|piece| !piece.keeps_statistics);
+            trained.accuracy = if is_thorough { 0.9 } else { 0.6 };
+        }
+        Some(outcome)
+    };
+    let plan = run.finish();
+    let entrants = &plan.findings.standings().unwrap().entrants;
+    let large = WholeNet::Mobilenetv3Large100.net();
+    let kinds = Vec::from_iter(entrants.iter().map(|one| (&one.net, one.keeps_statistics)));
+    assert_eq!(kinds, [(&large, false), (&large, true)]);
+}
