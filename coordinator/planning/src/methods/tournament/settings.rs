@@ -230,10 +230,6 @@ pub(crate) fn resolve(
             joint.serve_cores.map(|cores| cores.to_string()),
         ),
         (
-            "search.joint.beyond_epochs",
-            joint.beyond_epochs.then(|| "true".into()),
-        ),
-        (
             "search.unlabelled",
             spec.search.unlabelled.as_ref().map(|name| format!("{name:?}")),
         ),
