@@ -298,9 +298,15 @@ pub(in crate::methods) fn inference(
     class: &str,
 ) -> Task {
     let formats = formats.iter().copied().map(Storage::Format);
-    Task::ProfileAlternating(AlternatingTask {
+    let storages = std::iter::once(Storage::Files(files)).chain(formats).collect();
+    Task::ProfileAlternating(alternating(build, net, storages, class))
+}
+
+/// A timing of one net on all these storages.
+pub(crate) fn alternating(build: &Build, net: &Net, storages: Vec<Storage>, class: &str) -> AlternatingTask {
+    AlternatingTask {
         dataset: build.dataset,
-        storages: std::iter::once(Storage::Files(files)).chain(formats).collect(),
+        storages,
         net: net.clone(),
         representation: build.scratch.representation,
         batch: build.timed_batch(),
@@ -309,7 +315,7 @@ pub(in crate::methods) fn inference(
         on_source: false,
         serving: build.serving(),
         is_net_only: false,
-    })
+    }
 }
 
 pub(super) fn steps(build: &Build, net: &Net, shape: InputShape, batch: Option<u32>, class: &str) -> Task {

@@ -166,7 +166,7 @@ impl TournamentPlanner<'_, '_> {
         self.first_answer()?;
         let ranked = match self.unrivalled_previous() {
             Some(at) => self.measure_paces(&[at]).map(|()| vec![at])?,
-            None if let Some(at) = self.best_guess() => self.run_styles(at)?,
+            None if let Some(at) = self.best_guess()? => self.run_styles(at)?,
             None => self.enter_field().and_then(|field| self.run_rungs(field))?,
         };
         let winner = self.check_winner(ranked)?;

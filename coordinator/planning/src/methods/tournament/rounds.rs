@@ -2,7 +2,7 @@
 
 use super::TournamentPlanner;
 use super::entrant::{Role, Training};
-use super::noise::harm;
+use super::noise::{harm, standard_error};
 use crate::plan::Stage;
 use crate::plan::draft::WantedTask;
 use imgcalc_shared::dataset::Subset;
@@ -180,6 +180,7 @@ impl<'a> TournamentPlanner<'_, 'a> {
     /// The same before the chain.
     ///
     /// The winner's long training takes the lead at its end unless it has done harm, because the best of many short ones has had luck.
+    /// Before its end, which a slow worker may never reach, it may be a standard error behind.
     /// It keeps the figure of the net before it if its own is lower, or is of images that it has seen.
     pub(super) fn winner(&self) -> Option<(&Training, f64)> {
         let candidates = || {
@@ -195,8 +196,11 @@ impl<'a> TournamentPlanner<'_, 'a> {
             let Some((_, accuracy)) = best else {
                 return Some((training, training.accuracy));
             };
-            let slack = harm(accuracy, training.task.images.validation)
-                * f64::from(training.role == Role::Final && training.is_annealed());
+            let slack = match training.role {
+                Role::Final if training.is_annealed() => harm(accuracy, training.task.images.validation),
+                Role::Final => standard_error(accuracy, training.task.images.validation),
+                _ => 0.0,
+            };
             let own = if training.has_seen_validation() {
                 0.0
             } else {

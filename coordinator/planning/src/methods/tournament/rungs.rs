@@ -7,7 +7,7 @@ use super::noise::standard_error;
 use super::pool::{Slot, filling};
 use super::recipe::Style;
 use super::rounds::Halt;
-use super::variant::Origin;
+use super::variant::{Origin, Variant};
 use imgcalc_shared::training::WholeNet;
 
 /// The share of the budget that is kept for the winner's last rung, for its training after that, and for its chain.
@@ -18,6 +18,8 @@ const RUNG_EPOCHS: f64 = 2.0;
 /// With fewer validation images, the differences between good nets are mostly luck. Only the styles then compete, for this share of the epochs.
 const RANKING_IMAGES_MIN: u32 = 100;
 const STYLES_EPOCHS_SHARE: f64 = 0.2;
+/// MobileNetV3-Large is then preferred down to this share of the side of the first answer's pictures.
+const GUESS_SIDE_SHARE: f64 = 0.7;
 const FIRST_RUNG_MAX: usize = 12;
 const PROMOTED_DIVISOR: usize = 3;
 /// On GPUs, the epochs often end the winner's training long before the budget. What it cannot use pays for up to so many entrants in
@@ -197,16 +199,34 @@ impl TournamentPlanner<'_, '_> {
         Ok(ranked)
     }
 
-    /// The first answer, if it is MobileNetV3-Large and the validation images are too few to find a better net of the shelf.
-    pub(super) fn best_guess(&self) -> Option<usize> {
-        let first = self.trainings.first()?.entrant;
-        let has_own_net = || {
-            self.hopeful()
-                .iter()
-                .any(|(variant, _)| variant.origin != Origin::Shelf)
+    /// The net to train if the validation images are too few to find a better one of the shelf: MobileNetV3-Large if it keeps the limit
+    /// on large enough pictures, and otherwise the first answer.
+    pub(super) fn best_guess(&mut self) -> Result<Option<usize>, Halt> {
+        let hopeful = self.hopeful();
+        let has_own_net = hopeful.iter().any(|(variant, _)| variant.origin != Origin::Shelf);
+        let is_of_shelf = |&at: &usize| {
+            let variant = &self.entrants[at].variant;
+            variant.origin == Origin::Shelf && variant.has_head()
         };
-        let is_large = self.entrants[first].variant.net == WholeNet::Mobilenetv3Large100.net();
-        (self.validation_images < RANKING_IMAGES_MIN && is_large && !has_own_net()).then_some(first)
+        let first = self.trainings.first().map(|training| training.entrant);
+        let is_guessed = self.validation_images < RANKING_IMAGES_MIN && !has_own_net;
+        let Some(first) = first.filter(is_of_shelf).filter(|_| is_guessed) else {
+            return Ok(None);
+        };
+        let least_side = GUESS_SIDE_SHARE * f64::from(self.side_of(self.entrants[first].format));
+        let is_large = |(variant, side): &(Variant, u16)| {
+            variant.net == WholeNet::Mobilenetv3Large100.net() && f64::from(*side) >= least_side
+        };
+        let large = Vec::from_iter(hopeful.into_iter().find(is_large).map(|(variant, _)| variant));
+        let Some(large) = self.enter(&large)?.pop() else {
+            return Ok(Some(first));
+        };
+        if self.entrants[large].clean.accuracy.is_none() {
+            let head = self.head(&self.entrants[large], self.head_images()[0]);
+            self.train(vec![(large, head)]);
+            self.end_round()?;
+        }
+        Ok(Some(self.entrants[large].clean.accuracy.map_or(first, |_| large)))
     }
 
     /// A single rung between the two styles of a net. They differ so much that a few images can tell. Returns the better one first.

@@ -7,7 +7,7 @@ use super::gpu::{self, has_gpu};
 use super::rounds::Halt;
 use super::variant::Variant;
 use crate::build::Build;
-use crate::methods::joint::timing::{inference, limit_us};
+use crate::methods::joint::timing::{alternating, inference, limit_us};
 use crate::plan::Stage;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::InferenceTime;
@@ -467,15 +467,7 @@ fn reference_timing(build: &Build, ends: [Format; 2], class: &str) -> Task {
 
 fn net_timing(build: &Build, net: &Net, format: Format, class: &str) -> Task {
     Task::ProfileAlternating(AlternatingTask {
-        dataset: build.dataset,
-        storages: vec![Storage::Format(format)],
-        net: net.clone(),
-        representation: build.scratch.representation,
-        batch: build.timed_batch(),
-        hardware: class.into(),
-        reference_net: Some(net.clone()),
-        on_source: false,
-        serving: build.serving(),
         is_net_only: true,
+        ..alternating(build, net, vec![Storage::Format(format)], class)
     })
 }

@@ -196,3 +196,43 @@ fn a_handful_of_validation_images_chooses_only_the_style_of_the_best_guess() {
     let kinds = Vec::from_iter(entrants.iter().map(|one| (&one.net, one.keeps_statistics)));
     assert_eq!(kinds, [(&large, false), (&large, true)]);
 }
+
+#[test]
+fn the_best_guess_is_the_large_net_even_if_the_budget_made_another_one_the_first_answer() {
+    let mut run = Run::usual(120.0);
+    run.build.images.validation = 15;
+    run.change = never_diverging;
+    let plan = run.finish();
+    let large = WholeNet::Mobilenetv3Large100.net();
+    assert_ne!(trainings(&plan).next().unwrap().1.net, large);
+    assert_eq!(lineage(&plan)[0].1.net, large);
+}
+
+#[test]
+fn a_training_without_its_last_piece_does_not_lose_by_one_of_twelve_images() {
+    let mut run = with_unlabelled(600.0, |task, mut outcome| {
+        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
+            let is_annealed = task
+                .hyper
+                .tuning_steps()
+                .is_none_or(|piece| piece.rate_shares[1] == 0.0);
+            if task.teaching.is_some() && is_annealed {
+                return None;
+            }
+            trained.accuracy = if is_annealed { 11.0 } else { 10.0 } / 12.0;
+        }
+        Some(outcome)
+    });
+    run.build.images.validation = 12;
+    let plan = run.finish();
+    assert!(
+        plan.findings
+            .standings()
+            .unwrap()
+            .unlabelled
+            .as_ref()
+            .unwrap()
+            .used
+            > 0
+    );
+}
