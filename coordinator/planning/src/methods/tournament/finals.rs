@@ -23,6 +23,10 @@ const PIECES: [f64; 3] = [0.5, 0.35, 0.15];
 const DIVIDED_FROM: f64 = 15.0;
 /// On several GPUs, a short first piece shows what they gain.
 const TEAM_PIECES: [f64; 4] = [0.05, 0.5, 0.3, 0.15];
+/// A winner that has never taken a step may be twice as slow as guessed, and would lose its only piece to the cutoff. It gets two
+/// pieces, from this many times what one costs to start.
+const GUESSED_PIECES: [f64; 2] = [0.25, 0.75];
+const GUESSED_FROM: f64 = 3.0;
 /// After a delay, a piece keeps this share of its planned time, at the cost of the chain. Without it, the rate would not reach zero.
 const LEAST_SHARE: f64 = 0.6;
 /// One that is not divided has no later piece to absorb a delay, so it plans only this share of its time.
@@ -158,8 +162,11 @@ impl TournamentPlanner<'_, '_> {
             paid_workers * (pace.running(self.validation_images) + f64::from(available) * pace.read);
         let whole_seconds = start_seconds + paid_workers * images * pace.step;
         let is_divided = whole_seconds > seconds / 2.0 && seconds > DIVIDED_FROM * start_seconds;
+        let is_guessed =
+            !entrant.has_steps && whole_seconds > seconds / 2.0 && seconds > GUESSED_FROM * start_seconds;
         let pieces = match gpus {
-            _ if !is_divided => &[1.0][..],
+            _ if !is_divided && is_guessed => &GUESSED_PIECES[..],
+            _ if !is_divided => &[1.0],
             1 => &PIECES,
             _ => &TEAM_PIECES,
         };
