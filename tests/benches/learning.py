@@ -58,7 +58,9 @@ def budgets(given: argparse.Namespace) -> None:
     """The search of ten minutes is also continued for the rest of the hour: on its own pictures, and without rivals or branches."""
 
     def without_rivals(spec: str) -> str:
-        return re.sub(r"\nseconds = .*", "\nseconds = 1e9", spec).replace("beyond_epochs = true\n", "")
+        """Rivals need twice the earlier search's seconds, and branches need half of the winner's epochs."""
+        unrivalled = re.sub(r"\nseconds = .*", "\nseconds = 1e9", spec)
+        return re.sub(r"(\[search\.joint\][^\[]*?\nepochs = )\d+", r"\g<1>10000", unrivalled)
 
     for minutes in MINUTES:
         search(given, f"minutes-{minutes}", given.source, minutes)
