@@ -35,6 +35,8 @@ const SAMPLE_SHARES: [f64; 2] = [0.12, 0.45];
 /// The most labelled images that its head is fitted to, and the fewest validation and test images, if there are so many.
 const SAMPLE_MAX: u32 = 20_000;
 const HELD_OUT_MIN: u32 = 200;
+/// Unlabelled images are used only if the winner's time would pay for this share of its epochs on the labelled ones.
+const LABELLED_EPOCHS_SHARE: f64 = 0.5;
 /// The share of the winner's time that labelling may take, and the passes over those images that the rest must pay for.
 const LABELLING_SHARE: f64 = 0.45;
 const PASSES_MIN: f64 = 2.0;
@@ -73,11 +75,15 @@ impl TournamentPlanner<'_, '_> {
             return Ok(());
         }
         let seconds = self.seconds_for_winner(winner) / self.purse.idle_factor(self.workers());
-        if self.tournament.unlabelled.is_some() && self.entrants[winner].last.is_none() {
+        let unlabelled = self
+            .tournament
+            .unlabelled
+            .filter(|_| self.pays_for_unlabelled(winner, seconds));
+        if unlabelled.is_some() && self.entrants[winner].last.is_none() {
             self.prepare_winner(winner, seconds);
         }
-        self.fit_teacher(seconds)?;
-        match self.tournament.unlabelled {
+        self.fit_teacher(seconds, unlabelled.is_some())?;
+        match unlabelled {
             Some(unlabelled) => self.label(winner, unlabelled),
             None => {
                 let is_better = |teacher: &&Teacher| {
@@ -95,6 +101,15 @@ impl TournamentPlanner<'_, '_> {
                 Ok(())
             }
         }
+    }
+
+    /// Whether these seconds are more than the winner needs for its labelled images. Labelling would otherwise cost more than it gives.
+    fn pays_for_unlabelled(&self, winner: usize, seconds: f64) -> bool {
+        let entrant = &self.entrants[winner];
+        let needed =
+            LABELLED_EPOCHS_SHARE * f64::from(self.joint.epochs) * f64::from(self.draft.build.images.train);
+        let missing = needed - entrant.furthest().images_seen as f64;
+        self.taught_images() > 0 || missing * entrant.pace.step <= seconds
     }
 
     /// By how many standard errors an accuracy on these validation images exceeds the winner's.
@@ -124,7 +139,7 @@ impl TournamentPlanner<'_, '_> {
         }
     }
 
-    fn candidates(&self) -> Vec<Candidate> {
+    fn candidates(&self, has_unlabelled: bool) -> Vec<Candidate> {
         let build = self.draft.build;
         let side = SIDES[usize::from(has_gpu(build))];
         let shape = InputShape {
@@ -160,18 +175,13 @@ impl TournamentPlanner<'_, '_> {
             })
         });
         // A cheaper one hardly beats the winner, but it labels many images.
-        let count = if self.tournament.unlabelled.is_some() {
-            BUILT_IN.len()
-        } else {
-            1
-        };
+        let count = if has_unlabelled { BUILT_IN.len() } else { 1 };
         dino.chain(built_in.take(count)).collect()
     }
 
     /// The labelled images that these seconds pay for. `None` if those are too few to judge a teacher by.
-    fn sample(&self, candidate: &Candidate, seconds: f64) -> Option<Subset> {
+    fn sample(&self, candidate: &Candidate, seconds: f64, has_unlabelled: bool) -> Option<Subset> {
         let build = self.draft.build;
-        let has_unlabelled = self.tournament.unlabelled.is_some();
         let affordable = (SAMPLE_SHARES[usize::from(has_unlabelled)] * seconds / candidate.seconds) as u32;
         // The unlabelled images need the time more.
         let wanted = if has_unlabelled {
@@ -198,9 +208,10 @@ impl TournamentPlanner<'_, '_> {
     }
 
     /// Fits the head of the strongest teacher that the winner's time pays for, unless an earlier tournament has done so. Ends the round.
-    fn fit_teacher(&mut self, seconds: f64) -> Result<(), Halt> {
-        let with_sample = |candidate: Candidate| Some((self.sample(&candidate, seconds)?, candidate));
-        let chosen = self.candidates().into_iter().find_map(with_sample);
+    fn fit_teacher(&mut self, seconds: f64, has_unlabelled: bool) -> Result<(), Halt> {
+        let with_sample =
+            |candidate: Candidate| Some((self.sample(&candidate, seconds, has_unlabelled)?, candidate));
+        let chosen = self.candidates(has_unlabelled).into_iter().find_map(with_sample);
         let is_new = |(_, candidate): &(Subset, Candidate)| {
             self.teacher.as_ref().is_none_or(|teacher| {
                 teacher.viewer != candidate.viewer && candidate.seconds > teacher.seconds

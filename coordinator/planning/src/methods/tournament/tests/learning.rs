@@ -26,6 +26,7 @@ fn taught(task: &Task, mut outcome: Outcome, accuracies: [f64; 2]) -> Option<Out
 fn with_unlabelled(budget: f64, change: fn(&Task, Outcome) -> Option<Outcome>) -> Run {
     let mut run = Run::usual(budget);
     run.change = change;
+    run.build.images.train = 200;
     run.build.tournament.as_mut().unwrap().unlabelled = Some(Unlabelled {
         dataset: Digest::of(b"unlabelled"),
         images: 1_000_000,
@@ -96,6 +97,18 @@ fn the_budget_decides_how_many_unlabelled_images_are_used_and_a_raise_keeps_the_
 }
 
 #[test]
+fn unlabelled_images_take_no_time_that_the_labelled_ones_need() {
+    let mut alone = Run::usual(600.0);
+    alone.change = never_diverging;
+    let mut run = with_unlabelled(600.0, never_diverging);
+    run.build.images = alone.build.images;
+    let plans = [alone.finish(), run.finish()];
+    let [without, with] = plans.each_ref().map(|plan| Vec::from_iter(trainings(plan)));
+    assert_eq!(with, without);
+    assert_eq!(plans[1].findings.standings().unwrap().unlabelled.unwrap().used, 0);
+}
+
+#[test]
 fn a_worse_teacher_labels_nothing_and_worse_labels_are_not_used() {
     let plan = with_unlabelled(1_800.0, |task, outcome| taught(task, outcome, [0.5, 0.84])).finish();
     let standings = plan.findings.standings().unwrap();
@@ -125,7 +138,7 @@ fn a_teacher_that_fails_costs_no_answer() {
     });
     let plan = run.finish();
     assert_eq!(plan.findings.standings().unwrap().unlabelled.unwrap().used, 0);
-    assert!(plan.findings.confirmation.is_some() && run.seconds > 0.9 * 1_800.0);
+    assert!(plan.findings.confirmation.is_some() && teachings(&plan).count() > 0);
 }
 
 #[test]
