@@ -13,6 +13,7 @@ mod chain;
 mod entrant;
 #[cfg(test)]
 pub(super) mod examples;
+mod few_images;
 mod field;
 mod finals;
 pub mod findings;

@@ -7,19 +7,13 @@ use super::noise::standard_error;
 use super::pool::{Slot, filling};
 use super::recipe::Style;
 use super::rounds::Halt;
-use super::variant::{Origin, Variant};
-use imgcalc_shared::training::WholeNet;
+use super::variant::Origin;
 
 /// The share of the budget that is kept for the winner's last rung, for its training after that, and for its chain.
 pub(super) const WINNER_SHARE: f64 = 0.66;
 /// The first rung has as many entrants as can each take this many steps, or see all images this many times. Fewer would show nothing.
 const RUNG_STEPS: f64 = 80.0;
 const RUNG_EPOCHS: f64 = 2.0;
-/// With fewer validation images, the differences between good nets are mostly luck. Only the styles then compete, for this share of the epochs.
-const RANKING_IMAGES_MIN: u32 = 100;
-const STYLES_EPOCHS_SHARE: f64 = 0.2;
-/// MobileNetV3-Large is then preferred down to this share of the side of the first answer's pictures.
-const GUESS_SIDE_SHARE: f64 = 0.7;
 const FIRST_RUNG_MAX: usize = 12;
 const PROMOTED_DIVISOR: usize = 3;
 /// On GPUs, the epochs often end the winner's training long before the budget. What it cannot use pays for up to so many entrants in
@@ -134,7 +128,13 @@ impl TournamentPlanner<'_, '_> {
     }
 
     /// Adds the trainings of a rung to the round. Its entrants get these seconds on average.
-    fn want_rung(&mut self, entrants: &[usize], workers: usize, mean_seconds: f64, mut images_max: f64) {
+    pub(super) fn want_rung(
+        &mut self,
+        entrants: &[usize],
+        workers: usize,
+        mean_seconds: f64,
+        mut images_max: f64,
+    ) {
         let weight = |at: usize| self.entrants[at].pace.step.powf(COST_POWER);
         let mean_weight = entrants.iter().map(|&at| weight(at)).sum::<f64>() / entrants.len() as f64;
         let mut slots = Vec::from_iter(entrants.iter().map(|&at| Slot {
@@ -195,54 +195,6 @@ impl TournamentPlanner<'_, '_> {
             && first - leader > standard_error(leader, self.validation_images)
         {
             ranked[..=place].rotate_right(1);
-        }
-        Ok(ranked)
-    }
-
-    /// The net to train if the validation images are too few to find a better one of the shelf: MobileNetV3-Large if it keeps the limit
-    /// on large enough pictures, and otherwise the first answer.
-    pub(super) fn best_guess(&mut self) -> Result<Option<usize>, Halt> {
-        let hopeful = self.hopeful();
-        let has_own_net = hopeful.iter().any(|(variant, _)| variant.origin != Origin::Shelf);
-        let is_of_shelf = |&at: &usize| {
-            let variant = &self.entrants[at].variant;
-            variant.origin == Origin::Shelf && variant.has_head()
-        };
-        let first = self.trainings.first().map(|training| training.entrant);
-        let is_guessed = self.validation_images < RANKING_IMAGES_MIN && !has_own_net;
-        let Some(first) = first.filter(is_of_shelf).filter(|_| is_guessed) else {
-            return Ok(None);
-        };
-        let least_side = GUESS_SIDE_SHARE * f64::from(self.side_of(self.entrants[first].format));
-        let is_large = |(variant, side): &(Variant, u16)| {
-            variant.net == WholeNet::Mobilenetv3Large100.net() && f64::from(*side) >= least_side
-        };
-        let large = Vec::from_iter(hopeful.into_iter().find(is_large).map(|(variant, _)| variant));
-        let Some(large) = self.enter(&large)?.pop() else {
-            return Ok(Some(first));
-        };
-        if self.entrants[large].clean.accuracy.is_none() {
-            let head = self.head(&self.entrants[large], self.head_images()[0]);
-            self.train(vec![(large, head)]);
-            self.end_round()?;
-        }
-        Ok(Some(self.entrants[large].clean.accuracy.map_or(first, |_| large)))
-    }
-
-    /// A single rung between the two styles of a net. They differ so much that a few images can tell. Returns the better one first.
-    pub(super) fn run_styles(&mut self, at: usize) -> Result<Vec<usize>, Halt> {
-        let mut ranked = vec![at, self.thorough_twin(at)];
-        self.measure_paces(&ranked)?;
-        let seconds = self.seconds_for_losers() / 2.0;
-        if seconds > 0.0 {
-            self.want_rung(
-                &ranked,
-                self.workers(),
-                seconds,
-                STYLES_EPOCHS_SHARE * self.images_max(),
-            );
-            self.end_round()?;
-            ranked.sort_by(|&a, &b| self.prospect(b).total_cmp(&self.prospect(a)));
         }
         Ok(ranked)
     }
@@ -344,7 +296,7 @@ impl TournamentPlanner<'_, '_> {
     }
 
     /// The same net from the same weights, in the other style, and on smaller pictures if the budget is tight.
-    fn thorough_twin(&mut self, at: usize) -> usize {
+    pub(super) fn thorough_twin(&mut self, at: usize) -> usize {
         let original = &self.entrants[at];
         let is_twin = |own: &Entrant| own.variant == original.variant && own.style == Style::Thorough;
         if let Some(known) = self.entrants.iter().position(is_twin) {
@@ -380,7 +332,7 @@ fn is_catching_up(rung_accuracies: &[f64], images_seen: u64, affordable: f64) ->
 }
 
 /// The validation accuracy of the weights from which it would go on. If its last training did harm, that counts half.
-fn merit(entrant: &Entrant) -> f64 {
+pub(super) fn merit(entrant: &Entrant) -> f64 {
     let accuracy = entrant.clean.accuracy.unwrap_or(-1.0);
     entrant
         .rung_accuracies

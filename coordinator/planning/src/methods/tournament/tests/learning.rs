@@ -249,3 +249,21 @@ fn a_training_without_its_last_piece_does_not_lose_by_one_of_twelve_images() {
             > 0
     );
 }
+
+#[test]
+fn a_lead_of_two_in_fifteen_images_does_not_make_the_training_thorough() {
+    let mut run = Run::usual(600.0);
+    run.build.images.validation = 15;
+    run.change = |task, mut outcome| {
+        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
+            let is_thorough = task
+                .hyper
+                .tuning_steps()
+                .is_some_and(|piece| !piece.keeps_statistics);
+            trained.accuracy = if is_thorough { 8.0 } else { 6.0 } / 15.0;
+        }
+        Some(outcome)
+    };
+    let plan = run.finish();
+    assert!(lineage(&plan)[0].1.hyper.tuning_steps().unwrap().keeps_statistics);
+}
