@@ -21,10 +21,10 @@ const ERRORS: f64 = 2.0;
 /// one ends with the budget. A training is divided only if it lasts this many times what a piece costs to start.
 const PIECES: [f64; 3] = [0.5, 0.35, 0.15];
 const DIVIDED_FROM: f64 = 15.0;
-/// On several GPUs, a short first piece shows what they gain.
-const TEAM_PIECES: [f64; 4] = [0.05, 0.5, 0.3, 0.15];
-/// A winner that has never taken a step may be twice as slow as guessed, and would lose its only piece to the cutoff. It gets two
-/// pieces, from this many times what one costs to start.
+/// A short first piece shows what several GPUs gain, or how fast a winner trains that has never taken a step.
+const PROBING_PIECES: [f64; 4] = [0.05, 0.5, 0.3, 0.15];
+/// Such a winner may be twice as slow as guessed, and would lose an only piece to the cutoff. A short training of it has two pieces,
+/// from this many times what one costs to start.
 const GUESSED_PIECES: [f64; 2] = [0.25, 0.75];
 const GUESSED_FROM: f64 = 3.0;
 /// After a delay, a piece keeps this share of its planned time, at the cost of the chain. Without it, the rate would not reach zero.
@@ -167,8 +167,8 @@ impl TournamentPlanner<'_, '_> {
         let pieces = match gpus {
             _ if !is_divided && is_guessed => &GUESSED_PIECES[..],
             _ if !is_divided => &[1.0],
-            1 => &PIECES,
-            _ => &TEAM_PIECES,
+            1 if entrant.has_steps => &PIECES,
+            _ => &PROBING_PIECES,
         };
         let peak = if entrant.last.is_some() {
             FURTHER_RATE_SHARE
