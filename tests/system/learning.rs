@@ -253,6 +253,15 @@ fn a_new_class_starts_from_the_last_winner_whose_images_stay_out_of_the_test() {
     assert!(again.stderr.contains("continuing build"), "{}", again.stderr);
     assert_eq!(again.json()["joint"], found["joint"]);
 
+    write_images(&sandbox, 150..200, 3, |_, _| "more".into());
+    let start = ["find", "photos", "--shelf=none", "--name=few", "--class-level=1"];
+    let few = ["--unlabelled=more", "--limit=30", "--spec-only"];
+    let sampled = sandbox.ask("data", &[&start[..], &SEARCH[..5], &few].concat());
+    assert!(
+        sampled.stderr.contains("at most 30 of the unlabelled images"),
+        "{sampled:?}"
+    );
+
     let refused = sandbox.ask("data", &["find", "photos", "--weights=photos", "--class-level=1"]);
     assert!(
         refused.stderr.contains("give it --time and --budget"),

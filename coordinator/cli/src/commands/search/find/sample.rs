@@ -6,7 +6,8 @@
 use super::earlier::{budget_after, images_of, say_start, stored_previous, winner, written_previous};
 use super::{Args, CLASS_IMAGES, LIMIT, sampled, say_sampled};
 use crate::run::import;
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use imgcalc_client::units::grouped;
 use imgcalc_cluster::hardware_class;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::import::{Options, Survey, already_imported, survey};
@@ -91,6 +92,14 @@ impl Args {
         found: &Survey,
         size: Size,
     ) -> anyhow::Result<Sample> {
+        if let Some(BuildView { id, build, .. }) = self.earlier.named.first() {
+            let [before, now] = [build.net.detector().is_some(), found.boxes.is_some()]
+                .map(|has_boxes| if has_boxes { "boxes" } else { "classes" });
+            ensure!(
+                before == now,
+                "--weights {id}: that search is for {before}, but these images have {now}; leave out --weights"
+            );
+        }
         let limits = self
             .limit
             .map_or(limits(size, found.classes, found.images.test > 0), |limit| {
@@ -141,6 +150,12 @@ impl Args {
         };
         *options = available.options(options, limit, earlier)?;
         say_sampled(available.labelled, limit);
+        if available.unlabelled >= limit {
+            note!(
+                "using at most {} of the unlabelled images; --limit changes that",
+                grouped(limit.into())
+            );
+        }
         if let Some(previous) = &previous {
             say_start(previous, earlier);
         }
