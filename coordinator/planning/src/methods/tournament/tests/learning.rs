@@ -23,6 +23,18 @@ fn taught(task: &Task, mut outcome: Outcome, accuracies: [f64; 2]) -> Option<Out
     never_diverging(task, outcome)
 }
 
+/// Thorough trainings get the first accuracy, and all others the second.
+fn by_style(task: &Task, mut outcome: Outcome, thorough: f64, other: f64) -> Option<Outcome> {
+    if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
+        let is_thorough = task
+            .hyper
+            .tuning_steps()
+            .is_some_and(|piece| !piece.keeps_statistics);
+        trained.accuracy = if is_thorough { thorough } else { other };
+    }
+    Some(outcome)
+}
+
 fn with_unlabelled(budget: f64, change: fn(&Task, Outcome) -> Option<Outcome>) -> Run {
     let mut run = Run::usual(budget);
     run.change = change;
@@ -193,16 +205,7 @@ fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_su
 fn a_handful_of_validation_images_chooses_only_the_style_of_the_best_guess() {
     let mut run = Run::usual(600.0);
     run.build.images.validation = 15;
-    run.change = |task, mut outcome| {
-        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
-            let is_thorough = task
-                .hyper
-                .tuning_steps()
-                .is_some_and(|piece| !piece.keeps_statistics);
-            trained.accuracy = if is_thorough { 0.9 } else { 0.6 };
-        }
-        Some(outcome)
-    };
+    run.change = |task, outcome| by_style(task, outcome, 0.9, 0.6);
     let plan = run.finish();
     let entrants = &plan.findings.standings().unwrap().entrants;
     let large = WholeNet::Mobilenetv3Large100.net();
@@ -254,16 +257,7 @@ fn a_training_without_its_last_piece_does_not_lose_by_one_of_twelve_images() {
 fn a_lead_of_two_in_fifteen_images_does_not_make_the_training_thorough() {
     let mut run = Run::usual(600.0);
     run.build.images.validation = 15;
-    run.change = |task, mut outcome| {
-        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
-            let is_thorough = task
-                .hyper
-                .tuning_steps()
-                .is_some_and(|piece| !piece.keeps_statistics);
-            trained.accuracy = if is_thorough { 8.0 } else { 6.0 } / 15.0;
-        }
-        Some(outcome)
-    };
+    run.change = |task, outcome| by_style(task, outcome, 8.0 / 15.0, 6.0 / 15.0);
     let plan = run.finish();
     assert!(lineage(&plan)[0].1.hyper.tuning_steps().unwrap().keeps_statistics);
 }
