@@ -15,13 +15,14 @@ ROOT = Path(__file__).resolve().parents[2]
 TUTORIALS = "format-and-net cluster predictions"
 GUIDES = {
     "Set up": "install sources gpu",
-    "Run a model": "predict predictor serve deploy",
+    "Find a format and a net": "two-budgets learning deploy",
+    "Run a model": "predict predictor serve",
     "Make it faster or smaller": "faster model formats classes confirm",
     "Store images": "convert only-copy data storage",
-    "Train": "photos two-budgets nets detection loader frameworks",
+    "Train": "photos nets detection loader frameworks",
     "Steer the search": "builds budget cost searches web",
     "Use many machines": "group scale containers skypilot ec2 google-cloud azure monitoring",
-    "Keep your data": "upgrade migrate",
+    "Keep your data": "upgrade",
 }
 REFERENCE = "commands spec limits"
 PYTHON = "shared/bindings/python/README.md"

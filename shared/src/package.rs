@@ -15,6 +15,7 @@
 //! The package of a model is the user's own file with that entry appended. A host decodes and preprocesses the images for it.
 
 mod detector;
+mod drop_in;
 mod ensemble;
 mod frozen;
 mod graph;

@@ -310,6 +310,7 @@ impl Task {
                 net(&task.net),
                 task.input.release(),
                 A55b8344.when(task.groups.is_some()),
+                Release::V0_6.when(task.confusions),
             ]),
             Task::ProfileAccess(task) => formats(&task.formats),
             Task::ProfileFiles(task) => task.files.input().release().max(Release::V0_5.when(task.packed)),

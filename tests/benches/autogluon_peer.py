@@ -1,18 +1,20 @@
 """Adds AutoGluon's result to a folder of `two_budgets.py run`: autogluon_peer.py WORK
 
 It gets the same minutes on one thread, and all images but the test images. It has no limit on its inference time. It needs an
-environment of its own, with autogluon.multimodal.
+environment of its own, with autogluon.multimodal and the Python package imgcalc.
 """
 
 import json
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import pandas
 import torch
 from autogluon.multimodal import MultiModalPredictor
+from two_budgets import share_of_limit, timed_files
 
 
 def labelled(*folders: Path) -> pandas.DataFrame:
@@ -35,7 +37,13 @@ def main() -> None:
         predictor.fit(labelled(source / "train", source / "validation"), time_limit=60 * record["minutes"], hyperparameters=one_process)
         seconds = time.monotonic() - start
         right = predictor.predict(tests[["image"]]) == tests.label
-    (work / "autogluon.json").write_text(json.dumps({"seconds": seconds, "right": [int(one) for one in right]}))
+
+        def predict(files: Sequence[bytes]) -> object:
+            """`realtime` is AutoGluon's way to answer without setting up a trainer for each call."""
+            return predictor.predict({"image": [bytearray(file) for file in files]}, realtime=True)
+
+        share = share_of_limit(work, record, predict, timed_files(record), rounds=3)
+    (work / "autogluon.json").write_text(json.dumps({"seconds": seconds, "time": share, "right": [int(one) for one in right]}))
 
 
 if __name__ == "__main__":

@@ -107,11 +107,18 @@ def answer_times(work: Path, record: dict[str, Any]) -> dict[str, float]:
     return {name: share_of_limit(work, record, predict, files) for name, files in inputs.items()}
 
 
+def mean_bytes(files: list[Path]) -> float:
+    return statistics.fmean(file.stat().st_size for file in files)
+
+
 def run(given: argparse.Namespace) -> None:
     work = given.work
     record = {"source": str(given.source), "share": given.share, "minutes": given.minutes, "seed": given.seed, **build(given)}
     (work / "record.json").write_text(json.dumps(record))
-    record["right"] = right_ones(work / "answer.onnx", stored_tests(given, "answer"))
+    stored = stored_tests(given, "answer")
+    record["right"] = right_ones(work / "answer.onnx", stored)
+    record["bytes"] = mean_bytes(stored)
+    record["source_bytes"] = mean_bytes(images(given.source / "test"))
     record["early"] = statistics.mean(right_ones(work / "early.onnx", stored_tests(given, "early")))
     record |= answer_times(work, record)
     (work / "record.json").write_text(json.dumps(record))
@@ -192,6 +199,8 @@ def budgets(record: dict[str, Any]) -> dict[str, str]:
         "time ÷ limit": f"{record['time']:.2f}",
         "on small files": f"{record['time_small']:.2f}",
         "on the source's files": f"{record['time_source']:.2f}",
+        "bytes of a small file": f"{record['bytes']:,.0f}",
+        "of a source's file": f"{record['source_bytes']:,.0f}",
         "right after a minute, %": f"{100 * record['early']:.1f}",
         "spent ÷ budget": f"{record['spent']:.2f}",
         "by the winner": f"{winner['seconds'] / 60 / record['minutes']:.2f}",
@@ -199,6 +208,8 @@ def budgets(record: dict[str, Any]) -> dict[str, str]:
     if peer := record.get("script"):
         cells["the script's pixels"] = str(peer["side"])
         cells["its time ÷ limit"] = f"{peer['time']:.2f}"
+    if peer := record.get("autogluon"):
+        cells["AutoGluon's time ÷ limit"] = f"{peer['time']:.1f}"
     return cells
 
 

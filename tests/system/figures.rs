@@ -42,17 +42,3 @@ fn the_readme_has_the_figures_of_the_results() {
         assert_eq!(text.split([' ', '×']).next(), cell.split(' ').next(), "{line}");
     }
 }
-
-#[test]
-fn the_guide_shows_the_start_of_a_recorded_answer() {
-    let guide = read_to_string(root().join("docs/guide/faster.md")).unwrap();
-    let shown = guide
-        .split("```")
-        .find_map(|block| block.strip_prefix("text\n"))
-        .unwrap();
-    let recorded = read_to_string(root().join("docs/benchmarks/answer.txt")).unwrap();
-    assert!(
-        shown.lines().count() > 3 && recorded.starts_with(shown),
-        "{shown}"
-    );
-}

@@ -183,7 +183,7 @@ fn a_search_with_a_teacher_branches_and_the_chain_survives_kills_on_an_object_st
     assert_eq!(standings["unspent"]["reason"], "no_gain");
     assert_eq!(number(&found[text(&found, "use")], "accuracy"), 1.0, "{found:#}");
     let answer = group
-        .ask(&["status", "photos"])
+        .ask(&["explain", "photos"])
         .ok()
         .stdout
         .split_whitespace()
@@ -195,6 +195,14 @@ fn a_search_with_a_teacher_branches_and_the_chain_survives_kills_on_an_object_st
         "of its budget unspent",
     ] {
         assert!(answer.contains(words), "{answer}");
+    }
+    let status = group.ask(&["status", "photos"]).ok().stdout;
+    for words in [
+        "MobileNetV3-Large, frozen",
+        "60 of 60 images were used",
+        "it ended early, because",
+    ] {
+        assert!(status.contains(words), "{status}");
     }
     group.ask(&["deploy", "photos", "--out=best.onnx"]).ok();
     group.end();

@@ -27,12 +27,12 @@ const RARE_ORDER: usize = 500;
 const USUAL: &str = "find submit scale status deploy predict convert host doctor";
 const GROUPS: [(&str, &str); 9] = [
     ("The usual job", USUAL),
-    ("Read the answer", "explore report web profile"),
+    ("Read the answer", "explore explain report web profile"),
     ("Use a format or a host", "encode decode classify"),
     ("Bring images, nets and weights", "data nets weights"),
     (
         "Search with a spec of your own",
-        "plan build confirm refine extend explain",
+        "plan build confirm refine extend",
     ),
     (
         "Follow and control builds",
@@ -85,6 +85,52 @@ pub(super) fn only(usual: &[&str]) -> impl FnMut(Arg) -> Arg {
     }
 }
 
+/// The options of `find` by job. Those of labels and of preprocessing have their own headings.
+const FIND_JOBS: [(&str, &str); 5] = [
+    (
+        "Find a format and a net",
+        "time budget unlabelled shelf bytes serve-on serve-cores batch seed",
+    ),
+    (
+        "Make a model faster, or images smaller",
+        "model faster lose for store student student-time protect recall",
+    ),
+    (
+        "The net that is trained, unless you bring a model",
+        "net weights epochs",
+    ),
+    ("The images", "size limit fit white"),
+    (
+        "Where it runs, and what it prints",
+        "name base workers pools hardware spec-only json",
+    ),
+];
+/// Those that `find -h` shows.
+const FIND_USUAL: [&str; 5] = ["time", "budget", "model", "faster", "lose"];
+
+/// clap lists headings in the order in which the options were added, so they are added again, job by job.
+pub(super) fn find_by_job(mut find: Command) -> Command {
+    let ids = |find: &Command, is_wanted: &dyn Fn(&Arg) -> bool| {
+        Vec::from_iter(
+            find.get_arguments()
+                .filter(|one| is_wanted(one))
+                .map(|one| one.get_id().clone()),
+        )
+    };
+    let others = ids(&find, &|option| option.get_help_heading().is_some());
+    for (heading, names) in FIND_JOBS {
+        for (order, name) in names.split(' ').enumerate() {
+            for id in ids(&find, &|option| option.get_long() == Some(name)) {
+                find = find.mut_arg(id, |option| option.help_heading(heading).display_order(order));
+            }
+        }
+    }
+    others
+        .into_iter()
+        .fold(find, |find, id| find.mut_arg(id, |option| option))
+        .mut_args(only(&FIND_USUAL))
+}
+
 #[cfg(test)]
 mod tests {
 
@@ -103,20 +149,26 @@ mod tests {
             .to_string();
         for (help, usual, rare) in [(top, "  deploy ", "migrate"), (find, "--lose", "--white")] {
             assert!(
-                help.lines().count() <= 24 && help.contains(usual) && !help.contains(rare),
+                help.lines().count() <= 26 && help.contains(usual) && !help.contains(rare),
                 "{help}"
             );
         }
     }
 
     #[test]
-    fn the_long_help_of_find_starts_with_the_usual_options() {
+    fn the_long_help_of_find_starts_with_the_main_job_and_gives_every_option_a_heading() {
         let mut program = Cli::command();
         program.build();
         let find = program.find_subcommand_mut("find").unwrap();
+        for option in find.get_opts() {
+            assert!(option.get_help_heading().is_some(), "{option}");
+        }
         let help = find.render_long_help().to_string();
-        let (_, options) = help.split_once("Options:\n").unwrap();
-        assert!(options.trim_start().starts_with("--model "), "{help}");
+        let (before, job) = help.split_once("Find a format and a net:\n").unwrap();
+        assert!(
+            job.trim_start().starts_with("--time ") && !before.contains("--labels"),
+            "{help}"
+        );
     }
 
     #[test]

@@ -29,7 +29,7 @@ use tokio::task::block_in_place;
 #[command(name = "imgcalc", version = imgcalc_version::VERSION)]
 #[command(arg_required_else_help = true, help_template = help::TEMPLATE, mut_args = help::only(&["to"]))]
 #[command(before_help = help::usual_commands(), before_long_help = help::all_commands())]
-#[command(after_help = help::MORE, after_long_help = "")]
+#[command(after_help = help::MORE, after_long_help = "", mut_subcommand("find", help::find_by_job))]
 pub struct Cli {
     #[command(flatten)]
     target: TargetArgs,
@@ -47,7 +47,7 @@ enum Verb {
     /// Find a format and a net for a budget, or make a model faster or its images smaller.
     ///
     /// It says beforehand how long that will take. Run the same command again to continue after an interruption.
-    #[command(after_help = help::FIND_EXAMPLES, mut_args = help::only(&["time", "budget", "model", "faster", "lose"]))]
+    #[command(after_help = help::FIND_EXAMPLES)]
     Find(Box<find::Args>),
     /// Run a whole build on this machine, or continue one.
     Build(build::Args),
@@ -60,7 +60,7 @@ enum Verb {
     Submit(submit::Args),
     /// Show what a build would do and cost, without running it.
     Plan(plan::Args),
-    /// List the formats of a build that fit a budget, or its Pareto front if no budget is given.
+    /// Show the nets of a search and where its winner errs, or list the formats that fit a budget.
     Explore(explore::Args),
     /// Train formats in one bucket of a build, to replace predicted accuracies with measured ones.
     Refine(refine::Args),
@@ -85,8 +85,10 @@ enum Verb {
     Ls(ls::Args),
     /// Show the progress of a build, such as a run of `find` or `predict`.
     Status(status::Args),
-    /// Explain why a trial was started, continued, stopped or copied, why a net was trained or left out, or why a
-    /// format was recommended. After a sensitivity analysis, explain what matters in a format.
+    /// Give the whole answer of a search, with its reasons, its methods and all warnings.
+    ///
+    /// It also says why a trial was started, continued, stopped or copied, and why a net was trained or left out. After a sensitivity
+    /// analysis, it says what matters in a format.
     Explain(explain::Args),
     /// Print the log of a build.
     Logs(logs::Args),

@@ -8,6 +8,7 @@ pub(crate) mod faster;
 pub(crate) mod image_progress;
 pub(crate) mod job;
 pub(crate) mod lead;
+pub(crate) mod net_errors;
 pub(crate) mod net_search;
 pub(crate) mod output;
 pub(crate) mod progress;

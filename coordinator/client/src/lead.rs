@@ -7,6 +7,7 @@ mod estimate;
 pub mod faster;
 mod headline;
 mod joint;
+pub mod key_facts;
 mod model;
 pub mod python;
 pub mod reading;
@@ -37,6 +38,9 @@ pub struct Summary {
     pub breakdown: String,
     /// Reasons to distrust it.
     pub warnings: Vec<String>,
+    /// Those of them that the key facts do without: they say the same, or make no such claim.
+    #[serde(skip)]
+    pub asides: Vec<String>,
     /// The headings of a table. One that starts with `>` is above numbers.
     pub heads: Vec<String>,
     pub rows: Vec<Vec<String>>,
@@ -76,6 +80,11 @@ impl Summary {
                 .or_else(|| estimate::lead(answer)),
         };
         lead.map(|lead| speedup::add(recipe::add(lead, answer), answer))
+    }
+
+    fn warn_aside(&mut self, warning: String) {
+        self.asides.push(warning.clone());
+        self.warnings.push(warning);
     }
 
     /// With short names, for a reader.
@@ -118,25 +127,23 @@ fn gain(found: &Confirmation) -> String {
     }
 }
 
-/// What an answer without notes must add to its gain, or what the best guess would save. It may be empty.
+/// What the best guess would save. Empty if there is a better answer than the reference, or no guess.
 pub fn about_savings(found: &Confirmation) -> String {
     if found.scaled
         || found.is_useless()
         || found.wrong_reference.is_some()
-        || found.winner == Winner::Reference && found.best_guess.is_none()
+        || found.winner != Winner::Reference
+        || found.best_guess.is_none()
     {
         return String::new();
     }
     let geometry = model::one_geometry(found);
-    if found.winner != Winner::Reference {
-        return geometry.trim_start().into();
-    }
     let [size, timed, speed] = ratios(found);
     format!("With the best guess, the images would be {size}, and {timed} would be {speed}.{geometry}")
 }
 
-/// What the rows of a table without notes would hide: why one within the limit does not hold, and what its bytes assume.
-pub fn about_rows(found: &Confirmation) -> Vec<String> {
+/// Says why a row within the limit does not hold, if there is one.
+pub fn about_rows(found: &Confirmation) -> Option<&'static str> {
     let is_held_back = confirmed::shown(found)
         .filter_map(|one| one.comparison.as_ref())
         .any(|own| {
@@ -147,18 +154,10 @@ pub fn about_rows(found: &Confirmation) -> Vec<String> {
                     .as_ref()
                     .is_none_or(|check| check.obstacle().is_none())
         });
-    let mut lines = Vec::new();
     // Without a winner, the headline explains it.
-    if is_held_back && !found.is_within_time() && found.winner != Winner::Reference {
-        lines.push(
-            "A row within the limit stays undecided if a candidate that was tested before it did not hold."
-                .into(),
-        );
-    }
-    if found.model.is_some() && found.winner == Winner::Format {
-        lines.push(model::about_codebook(found));
-    }
-    lines
+    (is_held_back && !found.is_within_time() && found.winner != Winner::Reference).then_some(
+        "A row within the limit stays undecided if a candidate that was tested before it did not hold.",
+    )
 }
 
 /// The featured finalist against the reference: its size, what was timed, and its speed.
@@ -203,6 +202,8 @@ pub fn at_most(lose: f64, is_labelled: bool, measure: &str) -> String {
 fn compared(own: f64, other: f64, [less, more]: [&str; 2]) -> String {
     if !(own / other + other / own).is_finite() {
         format!("not measurably {less}")
+    } else if own.max(other) < 1.05 * own.min(other) {
+        format!("hardly {}", if own <= other { less } else { more })
     } else if own <= other {
         format!("{:.1}× {less}", other / own)
     } else {
@@ -227,12 +228,12 @@ mod tests {
         found.winner = Winner::Rival;
         found.rival = Some(found.reference.clone());
         found.finalists.clear();
-        for (share_of_limit, lines) in [(0.8, 1), (1.2, 0)] {
+        for (share_of_limit, is_explained) in [(0.8, true), (1.2, false)] {
             let mut own = found.comparison.clone();
             own.decision = Decision::Undecided;
             own.difference_low = -share_of_limit * found.lose;
             found.format.comparison = Some(own);
-            assert_eq!(about_rows(&found).len(), lines);
+            assert_eq!(about_rows(&found).is_some(), is_explained);
         }
     }
 }

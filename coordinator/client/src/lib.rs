@@ -4,7 +4,8 @@
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
 //!   [`control`], [`refinement`], [`confirm`], [`classes`], [`known_build`], [`label_table`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
-//!   [`lead`], [`names`], [`table`], [`units`].
+//!   [`lead`], [`names`], [`net_errors`], [`table`], [`units`].
+//! - A trained net for PyTorch: [`torch_module`].
 //! - Predictions and conversions: [`job_spec`], [`job`], [`job_status`].
 //!
 //! Nothing here writes to stdout.
@@ -31,6 +32,7 @@ pub mod min_accuracy;
 pub mod missing_worker;
 pub mod model_answers;
 pub mod names;
+pub mod net_errors;
 pub mod notes;
 pub mod offline;
 pub mod old_ledger;
@@ -43,4 +45,5 @@ pub mod status;
 pub mod submit;
 pub mod table;
 pub mod target;
+pub mod torch_module;
 pub mod units;

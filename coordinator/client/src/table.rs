@@ -5,6 +5,7 @@ pub mod budgets;
 pub mod costs;
 pub mod nets;
 pub mod sensitivity;
+pub mod tournament;
 pub mod trials;
 
 use crate::units::{self, NONE};
@@ -20,7 +21,7 @@ pub struct Table {
 }
 
 impl Table {
-    fn new<const N: usize>(heads: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Table {
+    pub(crate) fn new<const N: usize>(heads: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Table {
         Table {
             heads: heads.into_iter().map(String::from).collect(),
             rows: rows.map(Vec::from).collect(),
@@ -45,7 +46,7 @@ impl Table {
     }
 
     /// Leaves out a column if no row has a value in it.
-    fn without_empty(self, title: &str) -> Table {
+    pub(crate) fn without_empty(self, title: &str) -> Table {
         match self.column(title) {
             Some(at) if self.rows.iter().all(|row| row[at] == NONE) => self.without(&[title]),
             _ => self,

@@ -35,8 +35,9 @@ pub struct TargetArgs {
         value_name = "DIR"
     )]
     data_dir: Option<PathBuf>,
-    /// Addresses of running coordinators to use instead of the data directory on this machine; any one of the
-    /// group is enough.
+    /// Addresses of running coordinators.
+    ///
+    /// They take the place of the data directory on this machine. Any one of the group is enough.
     #[arg(
         long,
         global = true,

@@ -9,6 +9,7 @@ pub use choice::{as_deployed, best_within, finalist_within};
 
 use crate::build::{Amendment, Build};
 use crate::confirm::result::Confirmation;
+use crate::performance::is_better_than_guessing;
 use crate::plan::{Plan, Results, plan};
 use imgcalc_shared::dataset::{ObjectRef, Splits};
 use imgcalc_shared::format::Format;
@@ -139,6 +140,29 @@ impl Request<'_> {
             .filter_map(|keep| format.prefix(keep))
             .find(|&prefix| self.amendment(prefix) == *next)
     }
+}
+
+/// The net of a tournament's entrant, with its accuracy on the validation images. Entrants are numbered from 1.
+pub fn entrant(build: &Build, results: &impl Results, plan: &Plan, number: usize) -> Option<TrainedNet> {
+    let standing = plan.findings.standings()?.entrants.get(number.checked_sub(1)?)?;
+    let own = standing.deployable?;
+    let Task::Train(task) = &plan.tasks.iter().find(|planned| planned.id == own.task)?.task else {
+        return None;
+    };
+    let trained = results.trained(&own.task)?;
+    Some(TrainedNet {
+        storage: Storage::Format(task.input.stored_format()?),
+        net: task.net.clone(),
+        task: own.task,
+        weights: vec![trained.weights.clone()],
+        train_images: task.images.train,
+        accuracy: own.accuracy,
+        measure: build.measure_words(build.scratch.measure).into(),
+        images: task.images.validation,
+        guessing: trained.guessing,
+        beats_guessing: is_better_than_guessing(trained, task.images.validation),
+        answers: None,
+    })
 }
 
 /// Whether a host can serve a net of this build on these files.

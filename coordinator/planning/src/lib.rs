@@ -37,6 +37,7 @@ pub mod methods;
 mod released;
 
 pub mod deploy;
+pub mod net_errors;
 pub mod placement;
 
 pub mod job;

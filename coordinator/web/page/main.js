@@ -9,6 +9,7 @@ import { Progress } from './progress.js';
 import { Search } from './search.js';
 import { Log, Tasks } from './tasks.js';
 import { html, render, useEffect, useState } from './vendor.js';
+import { Winner } from './winner.js';
 
 const VIEWS = {
   '': ['Formats', Explore], progress: ['Progress', Progress], search: ['Search', Search], tasks: ['Tasks', Tasks], log: ['Log', Log],
@@ -23,7 +24,8 @@ function read() {
 
 function Build({ id, view, query }) {
   const build = useLive(`builds/${encodeURIComponent(id)}/brief`, 1);
-  const views = build.value?.kind ? JOB_VIEWS : VIEWS;
+  const searchViews = build.value?.has_winner ? { ...VIEWS, '': ['Answer', Winner] } : VIEWS;
+  const views = build.value?.kind ? JOB_VIEWS : searchViews;
   const [, View] = views[view] ?? views[''];
   const link = name => `#/build/${encodeURIComponent(id)}${name && `/${name}`}`;
   const hasSearch = build.value?.search || build.value?.nets;

@@ -7,6 +7,7 @@
 //!   [`search`], [`nets`], [`sensitivity`]: the results of a search over hyper-parameters or nets, and of a
 //!   sensitivity analysis.
 //! - [`design`]: the scores of a design, and its table.
+//! - [`joint`]: the answer of a search within a time.
 //! - [`model`]: the whole report of a model.
 //! - [`answers`]: the whole report of a table from `imgcalc predict`.
 //! - [`lead`]: the confirmation, or the best estimate. [`choice`] marks it in charts.
@@ -27,6 +28,7 @@ mod detections;
 mod embedding;
 mod examples;
 mod facts;
+pub(crate) mod joint;
 mod lead;
 mod model;
 mod nets;
@@ -85,6 +87,8 @@ struct ReportFacts {
     pub examples: Vec<Examples>,
     /// The section with the user's images.
     pub seen: String,
+    /// The sections that take the place of that one and of the answer in words, after a search within a time.
+    pub joint: Option<String>,
 }
 
 /// Renders the report. The recommendations keep their order, and the plots name their formats.
@@ -133,9 +137,15 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
 /// A joint search has no estimates for all formats, so its report shows only the searches that it has paid for.
 fn joint_html(answer: &Answer, facts: &ReportFacts) -> String {
     let parts = [
-        head(answer, facts),
-        lead::section(answer),
-        facts.seen.clone(),
+        match &facts.joint {
+            Some(sections) => format!(
+                "<header><h1>{}</h1>\n<p class=\"quiet\">Dataset {} · {}</p></header>\n{sections}",
+                escape(&facts.name),
+                escape(&answer.dataset),
+                escape(&facts.generated_at)
+            ),
+            None => head(answer, facts) + &lead::section(answer) + &facts.seen,
+        },
         detections::figures(answer, &facts.examples),
         embedding::map(answer),
         if answer.chain.is_empty() {

@@ -8,6 +8,7 @@ const IR_VERSION: i64 = 8;
 const OPSET: i64 = 17;
 
 pub(super) const FLOAT: i32 = 1;
+pub(super) const UINT8: i32 = 2;
 pub(super) const INT16: i32 = 5;
 pub(super) const INT64: i32 = 7;
 

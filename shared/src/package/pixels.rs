@@ -8,7 +8,7 @@
 //! A model has fields that [`super::onnx`] does not know, so its messages are split into fields, but not decoded.
 
 use super::graph::Builder;
-use super::onnx::{Attribute, Dimension, FLOAT, INT64, ValueInfo};
+use super::onnx::{Attribute, Dimension, FLOAT, INT64, UINT8, ValueInfo};
 use crate::model::Model;
 use prost::Message;
 use serde::Serialize;
@@ -19,7 +19,6 @@ pub const PIXELS: &str = "imgcalc.pixels";
 /// The input that says how a padded model's pictures are extended, as ONNX's `Pad` takes it.
 pub const PADS: &str = "imgcalc.pads";
 
-const UINT8: i32 = 2;
 const FLOAT16: i32 = 10;
 
 /// Numbers of fields: a model's graph, the lists of a graph, and the name of an array.

@@ -30,6 +30,9 @@ pub struct EvaluateTask {
     /// The dataset's groups, if the outcome is to list them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<ObjectRef>,
+    /// Whether the outcome is to say what a classifier has taken its wrong images for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confusions: bool,
 }
 
 /// The outcome of an [`EvaluateTask`].
@@ -44,6 +47,9 @@ pub struct Evaluated {
     /// The group of each image, in the order of the answers. Empty if they were not asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<u32>,
+    /// The class that each wrong image was taken for, in the order of the answers. Empty if they were not asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub taken_for: Vec<u16>,
 }
 
 /// What a net got right, in a form that is small enough for the replicated log.
@@ -84,12 +90,18 @@ pub enum Answers {
 pub struct Bits(String);
 
 impl EvaluateTask {
-    /// Maximum number of images. An outcome then takes about 25 kB, and up to 700 kB with groups.
+    /// Maximum number of images. An outcome then takes about 25 kB, up to 700 kB more with groups, and 600 kB more with confusions.
     pub const IMAGES_MAX: u32 = 100_000;
     /// Maximum number of classes that an outcome names.
     pub const NAMES_MAX: usize = 4096;
     /// Maximum number of characters in each name.
     pub const NAME_CHARS_MAX: usize = 64;
+
+    /// The length of [`Evaluated::taken_for`].
+    fn confused(&self, right: &Bits) -> usize {
+        let judged = right.iter().take(self.images.total() as usize);
+        judged.filter(|is_right| self.confusions && !is_right).count()
+    }
 }
 
 impl Bits {
@@ -139,6 +151,7 @@ impl Kind for EvaluateTask {
             answers,
             names,
             groups,
+            taken_for,
         }) = outcome
         else {
             return false;
@@ -148,6 +161,7 @@ impl Kind for EvaluateTask {
             (Answers::Classes { sizes, right }, None) => {
                 sizes.iter().map(|&size| u64::from(size)).sum::<u64>() == u64::from(images)
                     && right.holds(images)
+                    && taken_for.len() == self.confused(right)
             }
             (
                 Answers::Objects {
@@ -158,7 +172,7 @@ impl Kind for EvaluateTask {
                 Some(_),
             ) => {
                 let mut all = classes.iter().flatten().chain(resampled).chain([accuracy]);
-                resampled.len() == RESAMPLES && all.all(|share| is_share(*share))
+                taken_for.is_empty() && resampled.len() == RESAMPLES && all.all(|share| is_share(*share))
             }
             _ => false,
         };
@@ -182,10 +196,15 @@ impl Kind for EvaluateTask {
         };
         let names = Vec::new();
         let groups = self.groups.iter().flat_map(|_| 0..images).collect();
+        let is_confused = |&image: &u32| self.confusions && !is_right(image);
+        let taken_for = (0..images)
+            .filter(is_confused)
+            .map(|image| u16::from(image < images / 2));
         Outcome::Evaluate(Evaluated {
             answers,
             names,
             groups,
+            taken_for: taken_for.collect(),
         })
     }
 }
@@ -211,6 +230,7 @@ mod tests {
             weights: TaskId(Digest::of(b"t")),
             threads: 1,
             names: false,
+            confusions: false,
         };
         let bits = [true, true, false, true, true];
         assert_eq!(Bits::of(&bits).0, "b1");
@@ -222,6 +242,7 @@ mod tests {
                 answers,
                 names,
                 groups: Vec::new(),
+                taken_for: Vec::new(),
             }))
         };
         assert!(accepts(&[2, 0, 3], "b1"));

@@ -109,7 +109,9 @@ fn a_joint_search_survives_a_killed_leader_and_worker_and_its_package_scores_as_
     assert_ne!(group.leader(), leader);
     let early = group.ask(&["deploy", "photos", "--out=early.onnx"]).ok();
     assert!(
-        early.stderr.contains("The best net so far is") && sandbox.path("early.onnx").exists(),
+        early.stderr.contains("has not been tested")
+            && early.stdout.contains("validation images")
+            && sandbox.path("early.onnx").exists(),
         "{early:?}"
     );
     group.start_worker(WORKER, &[]);
@@ -162,7 +164,7 @@ fn a_joint_search_survives_a_killed_leader_and_worker_and_its_package_scores_as_
         bytes_of(&used["name"]) < bytes_of(&chain[0]["name"]),
         "{chain:#?}"
     );
-    let curve = group.ask(&["explore", "photos"]).ok().stdout;
+    let curve = group.ask(&["explain", "photos"]).ok().stdout;
     assert!(
         curve.contains("estimated loss") && curve.contains(text(&found["rival"], "name")),
         "{curve}"

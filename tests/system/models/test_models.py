@@ -146,7 +146,8 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     with host(answer) as post:
         assert all([post(image["name"], as_it_is=True)["class"]] == image["before"] for image in listing(answer)["images"])
     again = run("find photos --model classifier --lose 20%")
-    assert "a codebook; without it they take" in again.stdout
+    assert "best format" in again.stdout or "a codebook; without it" in again.stdout
+    assert "a codebook; without it they take" in run("explain photos-model").stdout
     assert "converting" not in again.stderr and "shorter side to 36 (bicubic), centre crop of 32×32" in run("explore").stdout
     assert ask("plan data/specs/photos-model.toml")["hours"] > 0
     assert len(ask("explore")) == len(model["searched"])
@@ -310,7 +311,7 @@ def test_a_conversion_stores_what_was_confirmed():
     assert verified["verified"] and verified["account"]["converted"] == 75 and verified["answers"]["images"] > 5
     lines = {}
     exec(answer["lead"]["code"], lines)  # noqa: S102
-    printed = re.search(r"loader = (.*\n.*)\)", run("build data/specs/like.toml").stdout)[1]
+    printed = re.search(r"loader = (.*\n.*)\)", run("explain like").stdout)[1]
     loader = eval(f"{printed}, ids=True)", {"imgcalc": imgcalc, "torch": torch})
     pictures, labels, ids = next(iter(loader))
     for picture, label, name in zip(pictures, labels, loader.file_names(ids), strict=True):

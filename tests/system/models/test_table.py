@@ -313,7 +313,7 @@ def test_faster_learns_from_the_folder_and_the_full_table_confirms_its_bound(mon
 
     shutil.copy("photos/red/2.jpg", "photos/new.jpg")
     text = " ".join(run(line).stdout.split())
-    assert "with 1 from this run" in text and "With 95 % certainty, at most 15 %" in text and "With all set-up" in text
+    assert "with 1 from this run" in text and "with 95 % certainty, at most 15 %" in text and "with all set-up" in text
     Path("photos/red/2.jpg").unlink()
     text = run(line).stdout
     assert "certainty" not in text and "Files have been deleted" in text

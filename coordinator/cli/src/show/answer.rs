@@ -4,6 +4,7 @@ use crate::show::output::{self, Output};
 use crate::show::{lead, net_search, report, sensitivity};
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::candidate;
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::lead::{Summary, reading};
 use imgcalc_client::names::Names;
 use imgcalc_client::table::budgets;
@@ -14,7 +15,6 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::deploy::best_within;
-use imgcalc_planning::explore::BestSoFar;
 use imgcalc_planning::explore::{Answer, Query, Recommendation};
 use imgcalc_planning::plan::Plan;
 use imgcalc_program::{note, printable};
@@ -80,18 +80,12 @@ impl AnswerArgs {
         let plan = view.plan();
         let answer = plan.answer(&view.build);
         let report = report::save(view, &plan, &answer, self.report, target)?;
-        note_spending(view, &plan);
         let may_lack_results = changed.is_some() || !plan.cut_stages.is_empty();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &plan, &answer), String::new()));
         let value = crate::show::aliases::added(value);
-        let found = answer.confirmation.as_ref();
-        let next = found.map(|found| next(view, found, &["SOURCE".into()], target));
-        let next = next.or_else(|| Some(next_for_best(view, answer.best_so_far.as_ref()?, target)));
-        let next = next.unwrap_or_default();
+        let short = short(view, &plan, &answer, &["SOURCE".into()], target);
         if view.build.model.is_some() {
-            self.output
-                .print(&value, |_| output::sections([lead::brief(&answer), next]))?;
-            note!("the whole answer: imgcalc explore {}{}", view.id, target.flag());
+            self.output.print(&value, |_| short)?;
             note!("report: {}", report.display());
             ensure!(
                 answer.missing.is_empty(),
@@ -101,9 +95,7 @@ impl AnswerArgs {
             );
             return Ok(());
         }
-        self.output.print(&value, |_| {
-            output::sections([above, lead::brief(&answer), text(view, &answer), next])
-        })?;
+        self.output.print(&value, |_| output::sections([above, short]))?;
         hint(view, &plan, &answer, target);
         if answer.confirmation.is_none()
             && !answer.is_joint()
@@ -257,14 +249,19 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
     for missing in &answer.missing {
         note!("missing: {missing}");
     }
-    if let Some(doubt) = doubt(answer) {
+    // A joint search takes its times from its own timings, not from the profile.
+    if let Some(doubt) = doubt(answer).filter(|_| !is_joint) {
         note!("{doubt}");
     }
     if view.quarantined().next().is_some() {
         note!("tasks were abandoned; `imgcalc logs {build}` shows why");
     }
-    let more = if is_joint { "" } else { ", and other budgets" };
-    note!("the whole answer{more}: imgcalc explore {build}{}", target.flag());
+    if !is_joint {
+        note!(
+            "the whole answer, and other budgets: imgcalc explore {build}{}",
+            target.flag()
+        );
+    }
 }
 
 /// The command that stores the dataset of a build in the format that is appended to it.
@@ -311,11 +308,11 @@ pub(crate) fn print_confirmation(
     if let Some(reason) = &plan.refused {
         bail!("the build cannot be done: {reason}");
     }
-    note_spending(after, &plan);
     let answer = plan.answer(&after.build);
     if let Some(found) = &answer.faster {
         super::faster::print(
             after,
+            &plan,
             &answer,
             found,
             output,
@@ -334,9 +331,7 @@ pub(crate) fn print_confirmation(
             "build": id, "use": "format", "format": best, "best_so_far": best, "unseen": false, "recipes": answer.recipes,
             "lead": lead, "left_out": plan.left_out(&after.build), "missing": answer.missing,
         });
-        output.print(&value, |_| {
-            output::sections([lead::brief(&answer), next_for_best(after, best, target)])
-        })?;
+        output.print(&value, |_| short(after, &plan, &answer, source, target))?;
         answer
             .missing
             .iter()
@@ -355,50 +350,54 @@ pub(crate) fn print_confirmation(
             answer.missing.last().map_or("its confirmation", String::as_str)
         )
     })?;
-    let next = next(after, confirmation, source, target);
+    let short = short(after, &plan, &answer, source, target);
     let shown = Shown {
         build: id,
         confirmation,
         lead,
         left_out: plan.left_out(&after.build),
     };
-    output.print(&shown, |_| output::sections([lead::brief(&answer), next]))?;
-    note!("the whole answer: imgcalc explore {id}{}", target.flag());
+    output.print(&shown, |_| short)?;
     let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())
 }
 
-/// The changes to the user's code, and the commands that act on a confirmation.
-fn next(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
-    let out = reading::suggested_out(&view.build, target);
-    let mut commands = lead::commands(&reading::next_steps(view, found, source, target));
-    if found.model.is_some() && !commands.is_empty() {
-        commands += &format!(
-            "\nThen, in Python: {}",
-            reading::predictor(&format!("{}.onnx", view.build.name))
-        );
-    }
-    let faster = found
-        .model
+/// What a user reads when the build ends: the answer, and the commands that act on it.
+fn short(view: &BuildView, plan: &Plan, answer: &Answer, source: &[String], target: &Target) -> String {
+    let command = |verb: &str| format!("imgcalc {verb} {}{}", view.id, target.flag());
+    let found = answer.confirmation.as_ref();
+    let mut next = found.map_or(Vec::new(), |found| {
+        reading::next_steps(view, found, source, target)
+    });
+    if answer
+        .best_so_far
         .as_ref()
-        .map(|_| "The model itself takes as long as before; `imgcalc find --faster` shortens that.".into());
+        .is_some_and(|best| best.beats_guessing)
+    {
+        next.push(("package it", command("deploy")));
+    }
+    if let Some(key) = KeyFacts::of(view, plan, answer) {
+        next.push(("details", command("explain")));
+        return lead::key_facts(&key, &next);
+    }
+    note_spending(view, plan);
+    next.extend(found.map(|_| ("details", command("explore"))));
     output::sections([
-        faster.unwrap_or_default(),
-        reading::for_answer(&view.build, found, &out),
-        commands,
+        lead::brief(answer),
+        text(view, answer),
+        code_changes(view, answer, target),
+        lead::labelled([], &next),
     ])
 }
 
-fn next_for_best(view: &BuildView, best: &BestSoFar, target: &Target) -> String {
-    if !best.beats_guessing {
-        return String::new();
-    }
-    format!(
-        "Next, package the net:\n  imgcalc deploy {}{}",
-        view.id,
-        target.flag()
-    )
+/// What must change in the user's code before it can read converted images. It may be empty.
+pub(crate) fn code_changes(view: &BuildView, answer: &Answer, target: &Target) -> String {
+    let out = reading::suggested_out(&view.build, target);
+    let found = answer.confirmation.as_ref();
+    found.map_or(String::new(), |found| {
+        reading::for_answer(&view.build, found, &out)
+    })
 }
 
 /// Why a task was abandoned, after a colon.

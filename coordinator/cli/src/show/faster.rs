@@ -1,12 +1,14 @@
 //! The answer of a search for a faster model, its table of labels, and the commands that act on it.
 
+use imgcalc_client::lead::Summary;
 use imgcalc_client::lead::faster::about_labels;
-use imgcalc_client::lead::{Summary, reading};
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::target::Target;
 use imgcalc_client::{earlier_students, label_table};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::methods::students::{Proved, Speedup};
+use imgcalc_planning::plan::Plan;
 use imgcalc_program::{note, printable_path};
 use serde_json::json;
 use tokio::task::block_in_place;
@@ -19,6 +21,7 @@ const HOW: &str = "To use labels, fill in this table. Then run `imgcalc find` ag
 /// `source` is for the commands; `None` if `imgcalc encode` does not take it.
 pub(super) fn print(
     view: &BuildView,
+    plan: &Plan,
     answer: &Answer,
     found: &Speedup,
     output: Output,
@@ -41,15 +44,13 @@ pub(super) fn print(
     let value = json!({ "build": id, "lead": Summary::of(answer), "faster": found, "labels": advice.as_ref().map(|_| table.to_string_lossy()) });
     let advice =
         advice.map(|advice| lead::wrapped(&format!("{advice} {HOW}")) + "\n  " + &printable_path(&table));
-    let next = found
-        .best
-        .as_ref()
-        .map(|best| commands(view, found, best, source, target));
+    let best = found.best.as_ref();
+    let mut next = best.map_or(Vec::new(), |best| commands(view, found, best, source, target));
+    next.push(("details", format!("imgcalc explain {id}{flag}")));
+    let key = KeyFacts::of(view, plan, answer).unwrap_or_default();
     output.print(&value, |_| {
-        output::sections([Some(lead::brief(answer)), advice, next].into_iter().flatten())
-    })?;
-    note!("all that was tried: imgcalc explore {id}{flag}");
-    Ok(())
+        output::sections([lead::key_facts(&key, &next), advice.unwrap_or_default()])
+    })
 }
 
 fn commands(
@@ -58,34 +59,25 @@ fn commands(
     best: &Proved,
     source: Option<&str>,
     target: &Target,
-) -> String {
+) -> Vec<(&'static str, String)> {
     let id = &view.id;
     let flag = target.flag();
-    let package = format!("{}.onnx", view.build.name);
-    let python = reading::predictor(&package);
-    let mut text = format!(
-        "To use it, write the package:\n  imgcalc deploy {id}{flag}\nThen run it in Python, or serve it with `imgcalc host`:\n  {python}"
-    );
-    if let Some(own) = view
-        .build
-        .model
-        .as_ref()
-        .and_then(|setup| found.for_drop_in(&setup.model).ok())
-    {
-        let less = if own == best { "" } else { " that gains less" };
-        text += &format!(
-            "\nFor other runtimes, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx{flag}"
-        );
+    let mut all = vec![("package it", format!("imgcalc deploy {id}{flag}"))];
+    let model = view.build.model.as_ref().map(|setup| &setup.model);
+    if let Some(own) = model.and_then(|model| found.for_drop_in(model).ok()) {
+        let less = if own == best { "" } else { "  # it gains less" };
+        all.push((
+            "as plain ONNX",
+            format!("imgcalc deploy {id} --drop-in fast.onnx{flag}{less}"),
+        ));
     }
-    if best.pays_to_convert() && source.is_none() {
-        text +=
-            "\nConverting needs a local folder of image files, with names that differ before the extension.";
+    if best.pays_to_convert() {
+        let name = &view.build.name;
+        let command = source
+            .map(|source| format!("imgcalc encode {source} --format {id} --out {name}-converted{flag}"));
+        let obstacle =
+            "that needs a local folder of image files, with names that differ before the extension";
+        all.push(("convert images", command.unwrap_or_else(|| obstacle.into())));
     }
-    if let Some(source) = source.filter(|_| best.pays_to_convert()) {
-        text += &format!(
-            "\nTo convert a folder of images:\n  imgcalc encode {source} --format {id} --out {}-converted{flag}",
-            view.build.name
-        );
-    }
-    lead::commands(&text)
+    all
 }

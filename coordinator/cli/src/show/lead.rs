@@ -1,6 +1,7 @@
 //! The first lines of an answer, for a terminal.
 
 use crate::show::output;
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::lead::{Summary, about_rows, about_savings};
 use imgcalc_client::names::{Name, Names};
 use imgcalc_client::table::Table;
@@ -9,28 +10,39 @@ use imgcalc_planning::explore::Answer;
 /// The width of an answer, in characters.
 const COLUMNS: usize = 100;
 /// The columns of a confirmation that an answer leaves to `imgcalc explore`.
-const DETAILS: [&str; 8] = [
-    "difference",
-    "faster",
-    "images/s",
-    "as a file",
-    "small file",
-    "objects lost",
-    "gained",
-    "decoding",
-];
+const DETAILS: [&str; 5] = ["difference", "faster", "images/s", "as a file", "small file"];
+/// The width that labels leave for a fact or a command.
+const FACT_COLUMNS: usize = COLUMNS - 6;
 
-/// What it saves, what to use and what it may lose. Empty until a format has an accuracy.
+/// One fact a line, and then the commands.
+pub(crate) fn key_facts(key: &KeyFacts, next: &[(&str, String)]) -> String {
+    let facts = key
+        .facts
+        .iter()
+        .map(|(label, value)| (label.as_str(), value.clone()));
+    let warnings = key.warnings.iter().map(|warning| ("warning", warning.clone()));
+    output::sections([
+        wrapped(&key.alerts.join("\n")),
+        labelled(facts.chain(warnings), next),
+    ])
+}
+
+/// Long facts are wrapped, and commands are broken as a shell continues them.
+pub(crate) fn labelled<'a>(
+    facts: impl IntoIterator<Item = (&'a str, String)>,
+    next: &[(&'a str, String)],
+) -> String {
+    let facts = facts
+        .into_iter()
+        .map(|(label, value)| (label, filled(value.split(' '), FACT_COLUMNS).join("\n")));
+    output::facts(facts.chain(next.iter().map(|(label, command)| (*label, commands(command)))))
+}
+
+/// What it saves, what to use and what it may lose, for a build without key facts. Empty until a format has an accuracy.
 pub(crate) fn brief(answer: &Answer) -> String {
     let Some(lead) = Summary::short(answer) else {
         return String::new();
     };
-    if answer.faster.is_some() {
-        return wrapped(&text(&Summary {
-            notes: Vec::new(),
-            ..lead
-        }));
-    }
     let Some(found) = &answer.confirmation else {
         return wrapped(&text(&lead));
     };
@@ -49,14 +61,17 @@ pub(crate) fn brief(answer: &Answer) -> String {
     table.rows.retain(|row| row[0] != "guessing");
     output::sections([
         wrapped(&top),
-        lines(&output::render(&table).trim_fmt(), &about_rows(found).join("\n")),
+        lines(
+            &output::render(&table).trim_fmt(),
+            about_rows(found).unwrap_or_default(),
+        ),
         wrapped(&about_savings(found)),
         wrapped(&full_names(&lead.names)),
     ])
 }
 
 /// Breaks long commands before their options, as a shell continues them.
-pub(crate) fn commands(text: &str) -> String {
+fn commands(text: &str) -> String {
     let broken = |line: &str| {
         let unquoted = line.rfind('\'').filter(|_| line.contains('\\')).unwrap_or(0);
         let is_outside = |&at: &usize| at > unquoted && line[at..].matches('\'').count().is_multiple_of(2);
@@ -68,7 +83,7 @@ pub(crate) fn commands(text: &str) -> String {
             .chain([line.len()]);
         filled(
             ends.map(|end| &line[std::mem::replace(&mut start, end + 1)..end]),
-            COLUMNS - 6,
+            FACT_COLUMNS,
         )
         .join(" \\\n    ")
     };

@@ -4,6 +4,7 @@ use crate::show::net_search;
 use crate::show::output::Exit;
 use crate::show::progress::{running_words, stage_words};
 use anyhow::bail;
+use imgcalc_client::lead::key_facts::best_in_a_line;
 use imgcalc_client::missing_worker::waits_for;
 use imgcalc_client::progress::{bytes_read, time_left, warnings};
 use imgcalc_client::source::Source;
@@ -13,8 +14,9 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Plan, Results, Stage};
 use imgcalc_program::note;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::task::{Outcome, Task, TaskId, TrainTask};
-use imgcalc_shared::training::Tuning;
+use imgcalc_shared::training::{Net, Tuning};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
@@ -37,27 +39,40 @@ pub(crate) struct Watch {
     raises: usize,
     /// The warnings of the last view.
     warnings: Vec<String>,
+    /// The net and the picture size of the best net so far, when it was last printed.
+    best: Option<(Net, Size)>,
     last_line: Instant,
 }
 
 struct Bars {
     all: MultiProgress,
     summary: ProgressBar,
-    running: Vec<ProgressBar>,
+    /// The best net so far, and the running attempts.
+    lines: Vec<ProgressBar>,
+}
+
+/// What is done and expected, also in words. A tournament plans only a few tasks ahead, so its budget shows how far it has come.
+fn extent(view: &BuildView, plan: &Plan) -> (u64, u64, String) {
+    if let Some(limit) = view.build.limit().filter(|_| plan.findings.standings().is_some()) {
+        let percent = (100.0 * view.spending.spent() / limit.amount) as u64;
+        return (percent, 100, format!("{percent} % of {limit},"));
+    }
+    let (done, expected) = plan.counts();
+    (done as u64, expected as u64, format!("{done}/{expected}"))
 }
 
 impl Watch {
     pub(crate) fn new() -> Watch {
         let bars = std::io::stderr().is_terminal().then(|| {
             let all = MultiProgress::new();
-            let style = ProgressStyle::with_template("{spinner} {elapsed} {bar:30} {pos}/{len} {wide_msg}");
+            let style = ProgressStyle::with_template("{spinner} {elapsed} {bar:30} {prefix} {wide_msg}");
             let summary = all
                 .add(ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())));
             summary.enable_steady_tick(std::time::Duration::from_millis(250));
             Bars {
                 all,
                 summary,
-                running: Vec::new(),
+                lines: Vec::new(),
             }
         });
         Watch {
@@ -67,6 +82,7 @@ impl Watch {
             waits: None,
             raises: 0,
             warnings: Vec::new(),
+            best: None,
             last_line: Instant::now(),
         }
     }
@@ -106,6 +122,12 @@ impl Watch {
             self.say(&format!("warning: {warning}"));
         }
         self.warnings = now;
+        let best = plan.findings.best_so_far.as_ref();
+        if let Some(best) = best.filter(|_| self.bars.is_none())
+            && self.best.replace((best.net.clone(), best.size)) != self.best
+        {
+            note!("{}", best_in_a_line(best));
+        }
         if self.bars.is_none() && self.last_line.elapsed() >= LINE_EVERY {
             self.last_line = Instant::now();
             let running = view
@@ -122,21 +144,27 @@ impl Watch {
         }
         let Some(bars) = &mut self.bars else { return };
         let left = left_words(view, &plan);
-        let (done, expected) = plan.counts();
-        bars.summary.set_length(expected as u64);
-        bars.summary.set_position(done as u64);
+        let (done, expected, words) = extent(view, &plan);
+        bars.summary.set_length(expected);
+        bars.summary.set_position(done);
+        bars.summary.set_prefix(words);
+        let lines = Vec::from_iter(
+            best.map(best_in_a_line)
+                .into_iter()
+                .chain(view.running.iter().map(running_words)),
+        );
         let read = units::bytes(bytes_read(view) as f64);
         bars.summary
             .set_message(format!("{}, {read} read{left}", stage_words(&plan)));
-        while bars.running.len() < view.running.len() {
+        while bars.lines.len() < lines.len() {
             let line = ProgressBar::new_spinner().with_style(
                 ProgressStyle::with_template("  {wide_msg}")
                     .unwrap_or_else(|_| ProgressStyle::default_spinner()),
             );
-            bars.running.push(bars.all.add(line));
+            bars.lines.push(bars.all.add(line));
         }
-        for (index, bar) in bars.running.iter().enumerate() {
-            bar.set_message(view.running.get(index).map(running_words).unwrap_or_default());
+        for (index, bar) in bars.lines.iter().enumerate() {
+            bar.set_message(lines.get(index).cloned().unwrap_or_default());
         }
     }
 
@@ -212,6 +240,7 @@ impl Watch {
                     Some((at, candidate)) => format!("train net {at}, {}", candidate.words()),
                     None => planned.task.to_string(),
                 };
+                let what = imgcalc_client::names::unnamed(&what);
                 self.say(&format!("{what}: {figures}{seconds} ({count}{left})"));
             }
         }

@@ -112,14 +112,8 @@ fn row(one: &Contender, found: &Confirmation) -> Vec<String> {
 pub(super) fn warnings(found: &Confirmation) -> Vec<String> {
     let seen = "The build has no unseen images, so this is only an estimate, and probably too good. Build again with \
                 [confirm] in the spec, or import the dataset with test images.";
-    let guessing = percent(Some(found.guessing));
     let guessers = shown(found).filter(|one| !one.beats_guessing);
-    let guessers = guessers.map(|one| {
-        format!(
-            "The net on {} is no better than guessing, which scores {guessing}.",
-            one.name
-        )
-    });
+    let guessers = guessers.map(|one| only_guesses(one, found));
     let unequal = match &found.model {
         None => Some(format!("{ADVICE}, or confirm with `--measure balanced`.")),
         Some(model) => model.protection.is_none().then(|| {
@@ -136,6 +130,14 @@ pub(super) fn warnings(found: &Confirmation) -> Vec<String> {
             found.looks,
         ))
         .collect()
+}
+
+pub(super) fn only_guesses(one: &Contender, found: &Confirmation) -> String {
+    format!(
+        "The net on {} is no better than guessing, which scores {}.",
+        one.name,
+        percent(Some(found.guessing))
+    )
 }
 
 /// How the format compares with ordinary files.
@@ -321,8 +323,8 @@ fn training(found: &Confirmation) -> String {
 
 /// `groups` is given only if they are too few.
 pub(super) fn about_images(groups: Option<usize>, looks: usize) -> Vec<String> {
-    let looks = (looks > 1).then(|| format!("These images have had {} looks, by confirmations with different settings. The 95 % is for one: if you pick among them, \
-             the chance of a wrong `holds` is up to {} %.", looks, (5 * looks).min(100)));
+    let looks = (looks > 1).then(|| format!("These images have been used in {} tests with different settings. The 95 % is for one test: if you pick among their \
+             results, the chance that a limit is wrongly called proved is up to {} %.", looks, (5 * looks).min(100)));
     let groups = groups.map(|groups| format!("The images come from only {groups} groups. A bound needs at least {GROUPS_MIN}, and none that outweighs the rest."));
     groups.into_iter().chain(looks).collect()
 }

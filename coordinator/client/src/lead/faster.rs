@@ -187,19 +187,12 @@ fn gain(found: &Speedup, best: &Proved) -> String {
         ),
     ];
     lines.splice(1..1, found.measured.iter().map(|own| about_times(own, false)));
-    lines.extend(
-        found
-            .search_seconds
-            .zip(found.repaid_after())
-            .map(|(seconds, images)| {
-                let unit = 10_f64.powf((images.log10().floor() - 1.0).max(0.0));
-                format!(
-                    "The search took {} of its workers' time, and has paid for itself after about {} images.",
-                    units::duration(seconds),
-                    grouped(((images / unit).ceil() * unit) as u64)
-                )
-            }),
-    );
+    lines.extend(found.search_seconds.zip(repaid_after(found)).map(|(seconds, images)| {
+        format!(
+            "The search took {} of its workers' time, and has paid for itself after about {images} images.",
+            units::duration(seconds)
+        )
+    }));
     lines.extend(classes::suspects(found.protection.as_ref()));
     lines.extend(best.classes.iter().map(classes::measured));
     lines.extend(classes::deferred(&best.deferred));
@@ -236,12 +229,19 @@ fn gain(found: &Speedup, best: &Proved) -> String {
     lines.join("\n")
 }
 
+/// The number of images after which the search has paid for itself, rounded up to two digits.
+pub(super) fn repaid_after(found: &Speedup) -> Option<String> {
+    let images = found.repaid_after()?;
+    let unit = 10_f64.powf((images.log10().floor() - 1.0).max(0.0));
+    Some(grouped(((images / unit).ceil() * unit) as u64))
+}
+
 /// The sequence of tests proves the limit, and not the lower bound of the cascade that was picked.
-fn at_most(found: &Speedup) -> String {
+pub(super) fn at_most(found: &Speedup) -> String {
     super::at_most(found.lose, found.labelled, &found.measure)
 }
 
-fn tested(found: &Speedup, kind: &str) -> String {
+pub(super) fn tested(found: &Speedup, kind: &str) -> String {
     let groups = super::headline::in_groups(found.images, found.groups);
     format!("{} {kind} images{groups}", grouped(found.images.into()))
 }
@@ -251,7 +251,7 @@ fn obstacle(found: &Speedup) -> Option<String> {
     Some(format!("A faster choice {why}; `--protect none` would allow it."))
 }
 
-fn measured(found: &Speedup, own: &PathFacts) -> String {
+pub(super) fn measured(found: &Speedup, own: &PathFacts) -> String {
     if !found.labelled {
         return format!("it changed {} %", points(own.loss));
     }

@@ -183,7 +183,7 @@ fn difference(comparison: &Comparison, found: &Confirmation) -> String {
 }
 
 /// The difference and its bound, to follow a subject.
-fn loss(comparison: &Comparison, found: &Confirmation) -> String {
+pub(super) fn loss(comparison: &Comparison, found: &Confirmation) -> String {
     let unit = if counts_changes(found) { " %" } else { "" };
     let check = comparison.classes.as_ref();
     if let Some(own) = check

@@ -16,7 +16,7 @@ pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
     if let Some(limit_us) = joint.time_us_max {
         lead.headline = within_time(found, joint, &net, limit_us);
         if !joint.admits(found.used().speed.time_us) {
-            lead.warnings.push(
+            lead.warn_aside(
                 "It was within the time when it was chosen, but not in the last timing. `imgcalc profile measure` times it again.".into(),
             );
         } else if found.used().speed.time_us > limit_us {
@@ -41,6 +41,7 @@ pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
     if found.is_useless() {
         // Programs read this field, so it stays.
         lead.gain = "Nothing is gained.".into();
+        lead.asides.push(confirmed::only_guesses(found.used(), found));
         lead.headline = tournament::useless(&found.measure, found.used().accuracy, found.guessing);
     }
     if joint.images_seen < joint.reference_images_wanted {
@@ -50,7 +51,8 @@ pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
         ));
     }
     if joint.has_short_reference() && joint.tournament.is_some() {
-        lead.warnings.push(format!(
+        lead.asides.push(confirmed::only_guesses(&found.reference, found));
+        lead.warn_aside(format!(
             "The reference is there for its time. It has seen only {} images, so the difference to it proves nothing.",
             grouped(joint.reference_images_seen)
         ));
@@ -104,18 +106,18 @@ fn within_time(found: &Confirmation, joint: &JointFindings, net: &str, limit_us:
     format!(
         "{advice}. That takes {} an image{timed_on}, where {limit} is allowed.{} Its {} is {}{difference}.{choice}",
         units::time(used.speed.time_us),
-        on_source(found, limit_us),
+        on_source(found, joint),
         found.measure,
         percent(Some(used.accuracy))
     )
 }
 
 /// A sentence after a space, on the time for images that were not converted; empty if that is the time that was given.
-fn on_source(found: &Confirmation, limit_us: f64) -> String {
+fn on_source(found: &Confirmation, joint: &JointFindings) -> String {
     let used = found.used();
     match used.on_source_us {
         _ if used.name == Storage::Files(Files::Source) => String::new(),
-        Some(us) if us > limit_us => format!(
+        Some(us) if !joint.admits(us) => format!(
             " On your files as they are, it takes {}, so only converted images meet the limit.",
             units::time(us)
         ),

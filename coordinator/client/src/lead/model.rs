@@ -53,6 +53,7 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
         heads,
         rows: shown.into_iter().map(|one| row(one, model)).collect(),
         notes: notes(found, model),
+        asides: Vec::new(),
         names: Vec::new(),
         code: if has_advice {
             python::lines(&model.model, found.featured().name, &model.package)
@@ -329,7 +330,7 @@ fn against_files(found: &Confirmation, model: &ModelFindings) -> String {
     format!("{}{}{equal}{avif}", about_codebook(found), one_geometry(found))
 }
 
-pub(super) fn about_codebook(found: &Confirmation) -> String {
+fn about_codebook(found: &Confirmation) -> String {
     format!(
         "The format's files share one header, a codebook; without it they take {} bytes.",
         bytes(found.format.file_bytes)

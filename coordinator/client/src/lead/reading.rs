@@ -143,7 +143,7 @@ fn in_shards(codec: Codec) -> Option<String> {
 }
 
 /// A string of Python that is also safe to print.
-fn literal(text: &str) -> String {
+pub fn literal(text: &str) -> String {
     let escaped = text.chars().map(|letter| {
         let own = letter.to_string();
         if matches!(letter, '"' | '\\') {
@@ -157,28 +157,37 @@ fn literal(text: &str) -> String {
     format!("\"{}\"", String::from_iter(escaped))
 }
 
-/// The commands that act on a confirmation; empty if there is nothing to do. `source` is the source and then its options,
-/// each quoted for a shell.
-pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
+/// The commands that act on a confirmation, each with its purpose. `source` is the source and then its options, each quoted for a shell.
+pub fn next_steps(
+    view: &BuildView,
+    found: &Confirmation,
+    source: &[String],
+    target: &Target,
+) -> Vec<(&'static str, String)> {
     let storage = found.used().name;
     let id = &view.id;
     let flag = target.flag();
     if found.is_useless() {
-        return String::new();
+        return Vec::new();
     }
     if let Some(guess) = found
         .best_guess
         .filter(|_| found.joint.is_some() && found.winner == Winner::Reference)
     {
         let option = guess.name.format().map_or("files", |_| "format");
-        return format!(
-            "To package the best guess:\n  imgcalc deploy {id} --{option} {}{flag}",
-            guess.name
-        );
+        return vec![(
+            "package the best guess",
+            format!("imgcalc deploy {id} --{option} {}{flag}", guess.name),
+        )];
     }
+    let files = if storage.format().is_some() || found.is_within_time() {
+        String::new()
+    } else {
+        format!(" --files {storage}")
+    };
+    let package = ("package it", format!("imgcalc deploy {id}{files}{flag}"));
     if found.winner == Winner::Reference {
-        let package = |_| format!("Next, package the net:\n  imgcalc deploy {id} --files {storage}{flag}");
-        return found.recipes.as_ref().map_or(String::new(), package);
+        return Vec::from_iter(found.recipes.is_some().then_some(package));
     }
     let is_unlabelled = found
         .model
@@ -189,18 +198,25 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], tar
     let source = source.join(" ");
     let labels = if is_unlabelled { " --no-labels" } else { "" };
     let out = suggested_out(&view.build, target);
-    let store = format!("imgcalc convert {source}{labels} --like {id} --out {out}{flag}");
-    match storage.format() {
-        Some(_) => format!(
-            "Next, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{flag}"
-        ),
-        None if view.build.net.detector().is_some() || found.model.is_some() || found.recipes.is_some() => {
-            format!(
-                "Next, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage}{flag}"
-            )
-        }
-        None => format!("Next, convert all images:\n  {store}"),
-    }
+    let convert = (
+        "convert images",
+        format!("imgcalc convert {source}{labels} --like {id} --out {out}{flag}"),
+    );
+    let has_package = storage.format().is_some()
+        || view.build.net.detector().is_some()
+        || found.model.is_some()
+        || found.recipes.is_some();
+    let is_larger = found.is_within_time() && found.used().bytes >= found.reference.bytes;
+    let is_needed = found
+        .joint
+        .as_ref()
+        .zip(found.used().on_source_us)
+        .is_none_or(|(joint, us)| !joint.admits(us));
+    let steps = [
+        has_package.then_some(package),
+        (!is_larger || is_needed).then_some(convert),
+    ];
+    steps.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

@@ -43,12 +43,7 @@ pub(super) fn best_so_far(best: &BestSoFar) -> Summary {
         percent(Some(best.accuracy)),
         grouped(best.images.into())
     );
-    let mut warnings =
-        vec!["It has not been tested on unseen images, so its accuracy is an estimate.".into()];
-    if best.time_us > best.time_us_max {
-        warnings.push("When it was last timed, it took longer than is allowed.".into());
-    }
-    Summary {
+    let mut lead = Summary {
         headline: if best.beats_guessing {
             headline
         } else {
@@ -57,12 +52,16 @@ pub(super) fn best_so_far(best: &BestSoFar) -> Summary {
                 useless(&best.measure, best.accuracy, best.guessing)
             )
         },
-        warnings,
+        warnings: vec!["It has not been tested on unseen images, so its accuracy is an estimate.".into()],
         // Scripts read these fields of every joint search's answer.
         gain: "The gain over the reference has not been measured.".into(),
         breakdown: "The speed-up has not been divided into its parts.".into(),
         ..Summary::default()
+    };
+    if best.time_us > best.time_us_max {
+        lead.warn_aside("When it was last timed, it took longer than is allowed.".into());
     }
+    lead
 }
 
 /// Adds what was compared, and what the search had to do without.
@@ -145,12 +144,7 @@ fn add_learning(lead: &mut Summary, standings: &Standings) {
         None => {}
     }
     if let Some(unspent) = standings.unspent {
-        let reason = match unspent.reason {
-            EarlyEnd::NoGain => "more training no longer improved the winner",
-            EarlyEnd::NoErrors => "the winner got every validation image right",
-            EarlyEnd::TooFewErrors => "the validation images are too few to show a gain from more training",
-            EarlyEnd::Epochs => "the winner has had all of search.joint.epochs",
-        };
+        let reason = early_end(unspent.reason);
         let amount = if unspent.amount.is_money() {
             unspent.amount.to_string()
         } else {
@@ -162,6 +156,16 @@ fn add_learning(lead: &mut Summary, standings: &Standings) {
     }
     for sentence in sentences {
         lead.headline += &format!(" {sentence}");
+    }
+}
+
+/// To follow "because".
+pub(super) fn early_end(reason: EarlyEnd) -> &'static str {
+    match reason {
+        EarlyEnd::NoGain => "more training no longer improved the winner",
+        EarlyEnd::NoErrors => "the winner got every validation image right",
+        EarlyEnd::TooFewErrors => "the validation images are too few to show a gain from more training",
+        EarlyEnd::Epochs => "the winner has had all of search.joint.epochs",
     }
 }
 

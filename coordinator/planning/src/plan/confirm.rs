@@ -412,6 +412,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
             dataset: build.dataset,
             images,
             input: storage.input(),
+            confusions: build.facts().release >= Release::V0_6 && net.detector().is_none(),
             net,
             weights,
             threads: build.threads,

@@ -1,6 +1,6 @@
 //! Collects what a report shows besides the answer.
 
-use super::{ReportFacts, document, examples, html, model, seen};
+use super::{ReportFacts, document, examples, html, joint, model, seen};
 use imgcalc_client::{candidate, progress};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::Answer;
@@ -22,6 +22,7 @@ pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
     let trained = ended
         .filter(|planned| matches!(planned.task, Task::Train(_)))
         .count();
+    let joint = joint::sections(view, plan, answer);
     let facts = ReportFacts {
         name: view.id.to_string(),
         generated_at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
@@ -37,7 +38,9 @@ pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
         seen: answer
             .confirmation
             .as_ref()
+            .filter(|_| joint.is_none())
             .map_or(String::new(), |found| seen::section(&view.build, found)),
+        joint,
         examples: examples::of(&view.build, &plan.findings, answer, &recommendations),
     };
     html(answer, &recommendations, &facts)

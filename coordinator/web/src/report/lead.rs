@@ -8,9 +8,29 @@ use imgcalc_planning::explore::Answer;
 
 /// Empty until a format has an accuracy.
 pub(super) fn section(answer: &Answer) -> String {
-    let Some(lead) = Summary::short(answer) else {
-        return String::new();
-    };
+    Summary::short(answer).map_or(String::new(), |lead| {
+        let heading = if lead.gain.is_empty() {
+            "<h2>What to use</h2>".into()
+        } else {
+            format!("<h2 class=\"gain\">{}</h2>", escape(&lead.gain))
+        };
+        let [open, notes] = words(&lead, answer);
+        format!("<section>{heading}\n{open}<details><summary>Notes</summary>\n{notes}</details></section>\n")
+    })
+}
+
+/// The same, folded, for an answer that has begun with its key facts.
+pub(super) fn method(answer: &Answer) -> String {
+    Summary::short(answer).map_or(String::new(), |lead| {
+        format!(
+            "<section><h2>How was this measured?</h2>\n<details><summary>The final test, and all notes</summary>\n{}</details></section>\n",
+            words(&lead, answer).concat()
+        )
+    })
+}
+
+/// The answer with its warnings and its table, and the notes.
+fn words(lead: &Summary, answer: &Answer) -> [String; 2] {
     let paragraphs = |class: &str, texts: &[String]| -> String {
         texts
             .iter()
@@ -27,11 +47,6 @@ pub(super) fn section(answer: &Answer) -> String {
         .rows
         .iter()
         .map(|row| row.iter().map(|cell| with_code(cell)).collect());
-    let heading = if lead.gain.is_empty() {
-        "<h2>What to use</h2>".into()
-    } else {
-        format!("<h2 class=\"gain\">{}</h2>", escape(&lead.gain))
-    };
     let names: String = lead.names.iter().map(full_name).collect();
     let all = Names::of(answer).0;
     let others: String = all
@@ -39,9 +54,8 @@ pub(super) fn section(answer: &Answer) -> String {
         .filter(|name| !lead.names.contains(name))
         .map(full_name)
         .collect();
-    format!(
-        "<section>{heading}\n<p class=\"lead\">{}</p>\n{}{}{names}{code}\
-         <details><summary>Notes</summary>\n{}{others}</details></section>\n",
+    let open = format!(
+        "<p class=\"lead\">{}</p>\n{}{}{names}{code}",
         by_line(&format!("{}\n{}", lead.headline, lead.breakdown), with_code),
         paragraphs("warning", &lead.warnings),
         if heads.is_empty() {
@@ -49,8 +63,8 @@ pub(super) fn section(answer: &Answer) -> String {
         } else {
             tables::grid(&heads, 1, rows)
         },
-        paragraphs("quiet", &lead.notes),
-    )
+    );
+    [open, paragraphs("quiet", &lead.notes) + &others]
 }
 
 fn full_name(name: &Name) -> String {
@@ -81,7 +95,7 @@ pub(super) fn with_short_names(mut html: String, answer: &Answer) -> String {
 }
 
 /// Escapes text, and marks what is between backticks as code.
-fn with_code(text: &str) -> String {
+pub(super) fn with_code(text: &str) -> String {
     let part = |(at, part): (usize, &str)| match at % 2 {
         0 => escape(part),
         _ => format!("<code>{}</code>", escape(part)),

@@ -47,6 +47,7 @@ pub(super) fn facts() -> ReportFacts {
         has_top5: false,
         examples: Vec::new(),
         seen: String::new(),
+        joint: None,
     }
 }
 

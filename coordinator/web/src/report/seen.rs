@@ -1,12 +1,13 @@
 //! A few of the user's images, as the nets of a confirmation saw them.
 
 use super::plot;
-use super::text::escape;
+use super::text::{count, escape};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use imgcalc_client::names::unnamed;
 use imgcalc_data::show::{Gallery, Stored};
 use imgcalc_planning::build::Build;
-use imgcalc_planning::confirm::result::Confirmation;
+use imgcalc_planning::confirm::result::{Confirmation, Contender};
 use imgcalc_shared::task::Input;
 use tokio::task::block_in_place;
 
@@ -16,10 +17,17 @@ pub(super) const IMAGES: u32 = 3;
 const BYTES_MAX: usize = 2 << 20;
 
 pub(super) fn section(build: &Build, found: &Confirmation) -> String {
-    match block_in_place(|| rows(build, found)) {
-        Ok(rows) => plot::section(HEADING, &rows),
-        Err(why) => plot::nothing(HEADING, &escape(&format!("The images cannot be read: {why:#}"))),
-    }
+    plot::section(HEADING, &pictures(build, found))
+}
+
+/// Or why there are none.
+pub(super) fn pictures(build: &Build, found: &Confirmation) -> String {
+    block_in_place(|| rows(build, found)).unwrap_or_else(|why| {
+        format!(
+            "<p class=\"quiet\">{}</p>",
+            escape(&format!("The images cannot be read: {why:#}"))
+        )
+    })
 }
 
 fn rows(build: &Build, found: &Confirmation) -> anyhow::Result<String> {
@@ -39,10 +47,7 @@ fn rows(build: &Build, found: &Confirmation) -> anyhow::Result<String> {
                 Input::Format(format) => Stored::Format(format),
                 Input::Encoded(encoding) => Stored::File(encoding),
             };
-            pictures.push((
-                one.name.to_string(),
-                gallery.show(image, &[stored])?.remove(0).png,
-            ));
+            pictures.push((caption(one, found), gallery.show(image, &[stored])?.remove(0).png));
         }
         html += &row(&pictures);
         if html.len() > BYTES_MAX {
@@ -50,6 +55,26 @@ fn rows(build: &Build, found: &Confirmation) -> anyhow::Result<String> {
         }
     }
     Ok(html)
+}
+
+fn caption(one: &Contender, found: &Confirmation) -> String {
+    if !found.is_within_time() {
+        return one.name.to_string();
+    }
+    let name = if one.name == found.reference.name {
+        "the reference".into()
+    } else {
+        unnamed(&one.name.to_string())
+    };
+    let role = if one.name == found.used().name {
+        "The answer, "
+    } else {
+        ""
+    };
+    format!(
+        "{role}{name}: {} bytes on average",
+        count(one.bytes.round() as u64)
+    )
 }
 
 /// PNG files with their captions.

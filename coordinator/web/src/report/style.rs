@@ -88,9 +88,7 @@ section{background:var(--card);border:1px solid var(--rule);border-radius:10px;p
 .tiles small{color:var(--quiet);overflow-wrap:anywhere}
 .gain{font-size:1.5rem;line-height:1.25}
 .lead{font-size:1.15rem;margin:0 0 .8em;white-space:pre-line}
-.whole{user-select:all;word-break:break-all;color:var(--ink)}
 summary{cursor:pointer;color:var(--quiet);margin-top:.8em}
-.warning{border-left:3px solid var(--jpeg);padding-left:12px}
 .warn{border-color:var(--jpeg)}
 .warn ul{margin:0;padding-left:1.2em;overflow-wrap:anywhere}
 .scroll{overflow:auto;max-height:70vh}
@@ -106,13 +104,10 @@ th{color:var(--quiet);font-weight:600;position:sticky;top:0;background:var(--car
 .l{text-align:left}
 code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospace}
 #tip{position:fixed;left:12px;right:12px;bottom:12px;max-width:640px;margin:0 auto;padding:10px 14px;border-radius:8px;background:var(--ink);color:var(--card);font-size:.9rem}
-.scenes{display:flex;flex-wrap:wrap;gap:8px}
 .scenes svg{width:220px}
 .scenes figure{margin:0;width:360px;max-width:100%;overflow-wrap:anywhere}
 .scenes img{width:49%;margin-right:1%}
 pre{overflow-x:auto;padding:10px;border-radius:6px;background:var(--page)}
-.seen figure{width:224px}
-.seen img{width:100%;image-rendering:pixelated}
 .drawn{position:relative;display:inline-block;width:49%;margin-right:1%}
 .scenes .drawn img{display:block;width:100%;margin:0}
 .scenes .drawn svg{position:absolute;inset:0;width:100%;height:100%;overflow:hidden}
@@ -124,7 +119,6 @@ pre{overflow-x:auto;padding:10px;border-radius:6px;background:var(--page)}
 .scenes .truth{stroke:#fff;stroke-dasharray:4 3}
 .scenes .found{stroke:#ffd400}
 .scenes svg text{fill:#ffd400;stroke:#000;stroke-width:2;paint-order:stroke;font-size:11px}
-.wrap :is(td.l,th.l){white-space:normal;overflow-wrap:anywhere}
 h3{font-size:1rem;margin:1.2em 0 0;overflow-wrap:anywhere}
 h3 .quiet{font-weight:400}
 .answers{display:grid;grid-template-columns:repeat(auto-fill,minmax(200px,1fr));gap:10px;margin-top:6px}
@@ -139,8 +133,26 @@ h3 .quiet{font-weight:400}
 @media print{section{break-inside:avoid}.scroll{max-height:none}}
 ";
 
-/// The rules for charts, which the page needs too.
+/// The rules for charts and for the answer of a joint search, which the page needs too.
 const CHART_RULES: &str = "
+.whole{user-select:all;word-break:break-all;color:var(--ink)}
+.warning{border-left:3px solid var(--jpeg);padding-left:12px}
+.scenes{display:flex;flex-wrap:wrap;gap:8px}
+.scenes.seen img{width:100%;image-rendering:pixelated}
+.wrap :is(td.l,th.l){white-space:normal;overflow-wrap:anywhere}
+.scenes.seen figure{flex:0 1 224px;min-width:0;margin:0 0 10px;font-size:.85rem;overflow-wrap:anywhere}
+.scenes.seen{flex-wrap:nowrap}
+.facts{display:grid;grid-template-columns:auto minmax(0,1fr);gap:4px 18px;margin:0}
+.facts dt{grid-column:1;color:var(--quiet)}
+.facts dd{grid-column:2;margin:0;overflow-wrap:anywhere}
+.facts dd:nth-of-type(-n+2){font-weight:600}
+@media (max-width:480px){.facts{display:block}.facts dt{margin-top:8px;font-size:.85rem}}
+.wrap :is(td.l,th.l){min-width:6em}
+.pair{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,300px),1fr));gap:0 28px}
+.wrong{display:grid;grid-template-columns:repeat(auto-fill,minmax(min(30%,136px),1fr));gap:10px;margin-top:8px}
+.wrong figure{margin:0;font-size:.8rem;line-height:1.3;overflow-wrap:anywhere}
+.wrong img{display:block;width:100%;margin-bottom:3px;image-rendering:pixelated}
+.wrong small{display:block;color:var(--quiet)}
 .drawing{overflow-x:auto}
 .drawing svg{display:block;width:100%;min-width:560px;height:auto}
 .legend{list-style:none;display:flex;flex-wrap:wrap;gap:2px 16px;margin:0 0 8px;padding:0;font-size:.85rem}

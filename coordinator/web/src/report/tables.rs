@@ -124,7 +124,7 @@ pub(super) fn grid(heads: &[&str], left: usize, rows: impl Iterator<Item = Vec<S
     aligned(heads, |index| index < left, rows)
 }
 
-fn aligned(
+pub(super) fn aligned(
     heads: &[&str],
     is_text: impl Fn(usize) -> bool,
     rows: impl Iterator<Item = Vec<String>>,
@@ -140,7 +140,7 @@ fn aligned(
     let heads: Vec<String> = heads.iter().map(|head| head.to_string()).collect();
     let body: String = rows.map(|cells| line("td", &cells)).collect();
     format!(
-        "<div class=\"scroll\"><table>\n<thead>{}</thead>\n<tbody>\n{body}</tbody>\n\
+        "<div class=\"scroll\" tabindex=\"0\"><table>\n<thead>{}</thead>\n<tbody>\n{body}</tbody>\n\
          </table></div>\n",
         line("th", &heads).trim_end()
     )

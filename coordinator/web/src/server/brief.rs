@@ -3,6 +3,7 @@
 use super::gateway::{AnySeen, Seen};
 use super::reply::{Answer, fields, json};
 use imgcalc_client::job_status::JobStatus;
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::lead::{Summary, faster};
 use imgcalc_client::names::Names;
 use imgcalc_client::progress;
@@ -35,6 +36,8 @@ struct Brief<'a> {
     /// The lead with short names, and what they stand for.
     summary: Option<Summary>,
     names: Names,
+    /// Whether it is a search within a time that has an answer.
+    has_winner: bool,
     /// Only in a search for a faster model.
     tried: Option<Table>,
     /// The settings from which a new confirmation starts.
@@ -152,6 +155,7 @@ fn brief(seen: &Seen) -> Brief<'_> {
         headline,
         summary: Summary::short(answer),
         names: Names::of(answer).quoted(),
+        has_winner: answer.is_joint() && KeyFacts::of(view, plan, answer).is_some(),
         tried: answer.faster.as_ref().map(faster::tried),
         lose: request.map(|request| request.lose),
         goal: request.map_or(implied, |request| request.goal),

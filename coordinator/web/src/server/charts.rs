@@ -4,7 +4,7 @@ use super::gateway::{Found, Gateway};
 use super::reply::{Answer, json};
 use crate::report::overlay::{self, Curve};
 use crate::report::scatter::{self, CostAxis};
-use crate::report::{design, plot};
+use crate::report::{design, joint, plot};
 use axum::extract::Query;
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -16,6 +16,7 @@ pub(super) fn router() -> Router<Arc<Gateway>> {
     Router::new()
         .route("/builds/{build}/charts/accuracy", get(accuracy))
         .route("/builds/{build}/charts/design", get(design))
+        .route("/builds/{build}/charts/answer", get(answer))
         .route("/charts/table", get(table))
         .route("/charts/curves", post(curves))
 }
@@ -40,6 +41,12 @@ async fn design(Found(seen): Found) -> Answer {
     json(Chart {
         html: design::curves(&seen.answer),
     })
+}
+
+/// The sections of a search within a time.
+async fn answer(Found(seen): Found) -> Answer {
+    let html = joint::sections(&seen.view, &seen.plan, &seen.answer).unwrap_or_default();
+    json(Chart { html })
 }
 
 #[derive(Deserialize)]

@@ -11,9 +11,9 @@ macro_rules! files {
     };
 }
 
-const FILES: [(&str, &[u8]); 18] = files! {
+const FILES: [(&str, &[u8]); 19] = files! {
     "index.html" "style.css" "icon.svg" "main.js" "api.js" "parts.js" "builds.js" "explore.js" "limit.js" "parallel.js"
-    "plot.js" "progress.js" "search.js" "tasks.js" "vendor.js" "marks.js" "lead.js" "job.js"
+    "plot.js" "progress.js" "search.js" "tasks.js" "vendor.js" "marks.js" "lead.js" "job.js" "winner.js"
 };
 
 /// The names of all files.

@@ -46,10 +46,16 @@ pub(super) fn run(
         Some(groups) => dataset::load_groups_by_class(base, &manifest, groups, task.images)?,
         None => Vec::new(),
     };
+    let taken_for = if task.confusions {
+        taken_for(&labels_of(base, &manifest, task.images)?, &predictions.classes)
+    } else {
+        Vec::new()
+    };
     Ok(Outcome::Evaluate(Evaluated {
         answers,
         names,
         groups,
+        taken_for,
     }))
 }
 
@@ -85,22 +91,32 @@ impl Predictions {
         manifest: &Manifest,
         images: Subset,
     ) -> Result<(Answers, Vec<f32>), Failure> {
-        let numbers = manifest
-            .subset(images)
-            .into_iter()
-            .flatten()
-            .map(|image| image as usize);
         let Some(instances) = dataset::load_instances(base, manifest)? else {
-            let labels = dataset::load_labels(base, manifest)?;
-            return Ok(classified(
-                &Vec::from_iter(numbers.map(|image| labels[image])),
-                &self.classes,
-            ));
+            return Ok(classified(&labels_of(base, manifest, images)?, &self.classes));
         };
-        let truth = Vec::from_iter(numbers.map(|image| instances[image].clone()));
+        let numbers = manifest.subset(images).into_iter().flatten();
+        let truth = Vec::from_iter(numbers.map(|image| instances[image as usize].clone()));
         let resampled = bootstrap(&truth, &self.objects, self.finds == Truth::Masks);
         Ok((detected(resampled, manifest), Vec::new()))
     }
+}
+
+fn labels_of(base: &Base, manifest: &Manifest, images: Subset) -> Result<Vec<u16>, Failure> {
+    let labels = dataset::load_labels(base, manifest)?;
+    let numbers = manifest.subset(images).into_iter().flatten();
+    Ok(numbers.map(|image| labels[image as usize]).collect())
+}
+
+/// See [`Evaluated::taken_for`].
+fn taken_for(labels: &[u16], found: &[(u16, f32)]) -> Vec<u16> {
+    let mut wrong = Vec::from_iter(
+        labels
+            .iter()
+            .zip(found)
+            .filter(|(label, (class, _))| *label != class),
+    );
+    wrong.sort_by_key(|(label, _)| **label);
+    wrong.into_iter().map(|(_, (class, _))| *class).collect()
 }
 
 fn classified(labels: &[u16], found: &[(u16, f32)]) -> (Answers, Vec<f32>) {
@@ -145,5 +161,6 @@ mod tests {
             classified(&[2, 0, 2, 0, 2], &found),
             (expected, vec![0.2, 0.4, 0.1, 0.3, 0.5])
         );
+        assert_eq!(taken_for(&[2, 0, 2, 0, 2], &found), [1, 0]);
     }
 }

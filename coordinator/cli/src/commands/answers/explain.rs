@@ -1,8 +1,9 @@
-//! `imgcalc explain`: gives the reasons for the decisions of a search.
+//! `imgcalc explain`: gives the reasons and the methods behind an answer, and the decisions of a search.
 
 use crate::show::output::{self, Output};
-use crate::show::{embedding, net_search, sensitivity, trials};
+use crate::show::{answer, embedding, lead, net_search, sensitivity, tournament, trials};
 use anyhow::{Context, bail};
+use imgcalc_client::lead::{Summary, about_rows};
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::SearchFound;
@@ -30,7 +31,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let (value, text) = match (arguments.net, arguments.trial) {
         (Some(net), _) => of_net(&view, &plan, net)?,
         (None, Some(trial)) => of_trial(hyper_search(&view, &plan)?, TrialId(trial))?,
-        (None, None) => of_all(&view, &plan)?,
+        (None, None) => of_all(&view, &plan, target)?,
     };
     arguments
         .output
@@ -79,14 +80,16 @@ fn of_trial(found: &SearchFound, trial: TrialId) -> anyhow::Result<(Value, Strin
     Ok((value, text))
 }
 
-/// Explains all searches of the build.
-fn of_all(view: &BuildView, plan: &Plan) -> anyhow::Result<(Value, String)> {
+/// Explains the answer, and all searches of the build.
+fn of_all(view: &BuildView, plan: &Plan, target: &Target) -> anyhow::Result<(Value, String)> {
+    let answer = plan.answer(&view.build);
+    let has_answer = answer.confirmation.is_some() || answer.best_so_far.is_some() || answer.faster.is_some();
     let findings = &plan.findings;
     let (embedding, nets) = (findings.embedding(), findings.nets());
     let analysis = findings.sensitivity(&view.build);
     let chapters: Vec<_> = match findings.hyper() {
         Some(found) => (1..).zip(&found.unfolded.story).collect(),
-        None if embedding.is_none() && nets.is_none() && analysis.is_none() => {
+        None if !has_answer && embedding.is_none() && nets.is_none() && analysis.is_none() => {
             hyper_search(view, plan).map(|_| Vec::new())?
         }
         None => Vec::new(),
@@ -97,8 +100,19 @@ fn of_all(view: &BuildView, plan: &Plan) -> anyhow::Result<(Value, String)> {
         "nets": nets,
         "search": findings.hyper().map(SearchFound::facts_without_trials),
         "story": chapters_value(&chapters),
+        "lead": Summary::of(&answer),
+        "tournament": findings.standings(),
     });
+    let held_back = answer.confirmation.as_ref().and_then(about_rows);
     let text = output::sections([
+        if has_answer {
+            lead::of(&answer)
+        } else {
+            String::new()
+        },
+        held_back.unwrap_or_default().into(),
+        findings.standings().map_or(String::new(), tournament::text),
+        answer::code_changes(view, &answer, target),
         embedding.map_or(String::new(), |facts| embedding::story(facts).join("\n")),
         analysis.as_ref().map_or(String::new(), sensitivity::text),
         nets.map_or(String::new(), |facts| net_search::stories(facts).join("\n")),
@@ -122,6 +136,9 @@ fn hyper_search<'a>(view: &BuildView, plan: &'a Plan) -> anyhow::Result<&'a Sear
             bail!("{id} has no trials, only nets; use `imgcalc explain {id} --net N`")
         }
         (None, Some(_)) => bail!(not_started(view, "nets")),
+        (None, None) if view.build.tournament.is_some() || view.build.model.is_some() => {
+            bail!("{id} has no trials; `imgcalc explain {id}` explains its answer, once it has one")
+        }
         (None, None) if plan.findings.embedding().is_some() || view.build.sensitivity.is_some() => {
             bail!("{id} has no trials; use `imgcalc explain {id}` without a number")
         }

@@ -1,19 +1,24 @@
 //! `imgcalc explore`: lists the formats that meet the given budgets.
 
 use crate::show::answer::doubt;
-use crate::show::lead;
 use crate::show::output::{self, ListOutput};
-use anyhow::bail;
+use crate::show::{lead, net_errors, net_search, tournament};
+use anyhow::{Context, bail};
 use comfy_table::Table;
 use imgcalc_client::candidate;
 use imgcalc_client::lead::Summary;
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::limits::{LimitArgs, why_none_fits};
+use imgcalc_client::net_errors::NetErrors;
 use imgcalc_client::table::costs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
+use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::{Answer, BucketFacts, Candidate, Query};
 use imgcalc_planning::methods::model::{Effect, ModelFindings, SCREENED_IMAGES};
+use imgcalc_planning::plan::Plan;
 use imgcalc_program::{note, printable};
+use tokio::task::block_in_place;
 
 /// Number of formats in a table, unless the user asks for another.
 const ROWS: usize = 8;
@@ -33,7 +38,10 @@ pub(crate) struct Args {
     /// List the baselines instead of formats, with the parts of their inference time.
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy", "all", "limit", "buckets"])]
     baselines: bool,
-    /// Print at most this many formats [default: 8 in a table, otherwise all].
+    /// Show where the recommended net errs: the accuracy of each class, the confusions, and the names of the wrong images.
+    #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy", "all", "buckets", "baselines"])]
+    errors: bool,
+    /// Print at most this many formats, or rows of --errors as text [default: 8 formats in a table, otherwise all].
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
     #[command(flatten)]
@@ -42,7 +50,12 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let view = target.view(arguments.build.as_deref()).await?;
-    let (id, answer) = (&view.id, view.plan().answer(&view.build));
+    let id = &view.id;
+    let plan = view.plan();
+    let answer = plan.answer(&view.build);
+    if arguments.errors {
+        return errors(&arguments, &view, &plan);
+    }
     if let Some(found) = &answer.faster {
         let has_limits =
             arguments.limits.query(&answer).ok() != Some(Query::default()) || arguments.limit.is_some();
@@ -90,9 +103,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .as_ref()
         .filter(|_| !arguments.all && query == Query::default())
     {
-        let standings = crate::show::net_search::text(&view.build, &view.plan());
         if arguments.output.is_text() {
-            return output::line(output::sections([lead::of(&answer), standings]));
+            return of_joint_search(&view, &plan, &answer, target);
         }
         return arguments
             .output
@@ -108,8 +120,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             "build {id} has searched a net for one time budget; for another, run `imgcalc find` with that --time"
         );
         if arguments.output.is_text() {
-            let nets = crate::show::net_search::text(&view.build, &view.plan());
-            return output::line(output::sections([lead::of(&answer), nets]));
+            return of_joint_search(&view, &plan, &answer, target);
         }
         let summary = Summary::of(&answer).unwrap_or_default();
         return arguments.output.print(&found.finalists, |_| {
@@ -188,6 +199,44 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
     }
     Ok(())
+}
+
+/// What has won, the other nets, and the first rows of the errors.
+fn of_joint_search(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) -> anyhow::Result<()> {
+    let id = &view.id;
+    let won =
+        KeyFacts::of(view, plan, answer).map_or_else(|| lead::of(answer), |key| lead::key_facts(&key, &[]));
+    let nets = match plan.findings.standings() {
+        Some(standings) => tournament::other_nets(standings, id),
+        None => net_search::text(&view.build, plan),
+    };
+    output::line(output::sections([won, nets]))?;
+    match block_in_place(|| NetErrors::of(view, plan)) {
+        Ok(Some(errors)) => {
+            output::line(format!("\n{}", net_errors::text(&errors, ROWS)))?;
+            note!("all errors: imgcalc explore {id} --errors{}", target.flag());
+        }
+        Ok(None) => {}
+        Err(why) => note!("warning: the errors of the net cannot be shown: {why:#}"),
+    }
+    Ok(())
+}
+
+fn errors(arguments: &Args, view: &BuildView, plan: &Plan) -> anyhow::Result<()> {
+    let id = &view.id;
+    anyhow::ensure!(
+        view.build.model.is_none(),
+        "build {id} tests a model; `imgcalc report {id}` shows the answers that have changed"
+    );
+    let errors = block_in_place(|| NetErrors::of(view, plan))?.with_context(|| {
+        format!("build {id} has not tested a net on unseen images; `imgcalc status {id}` shows its progress")
+    })?;
+    if arguments.output.is_text() {
+        return output::line(net_errors::text(&errors, arguments.limit.unwrap_or(usize::MAX)));
+    }
+    arguments
+        .output
+        .print(&errors, |errors| output::render(&errors.image_table()))
 }
 
 /// Lists what a model's searches have run, or with `--all` what was screened, the smallest first.

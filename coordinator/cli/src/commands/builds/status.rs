@@ -6,6 +6,7 @@ use crate::show::answer::{LEARNED_NOTHING, doubt};
 use crate::show::output::{self, Output};
 use crate::show::{budgets, embedding, lead, net_search, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::missing_worker::waits_for;
 use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, warnings};
 use imgcalc_client::source::Source;
@@ -115,8 +116,10 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             .missing
             .iter()
             .map(|missing| ("missing", missing.to_string()));
+        let key = KeyFacts::of(&view, &plan, &answer).filter(|_| answer.is_joint());
+        let top = key.map_or_else(|| lead::of(&answer), |key| lead::key_facts(&key, &[]));
         output::sections([
-            lead::of(&answer),
+            top,
             output::facts(facts),
             chain(&view, &plan, answer.measure()),
             precisions(&answer),

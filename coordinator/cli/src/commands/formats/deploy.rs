@@ -1,6 +1,7 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
 mod drop_in;
+mod export;
 mod faster;
 mod model;
 mod net;
@@ -21,7 +22,8 @@ use imgcalc_planning::confirm::levers::Check;
 use imgcalc_planning::deploy::gain::{Gain, ReadTimes};
 use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
 use imgcalc_planning::deploy::{Request, TrainedNet, early};
-use imgcalc_program::note;
+use imgcalc_planning::net_errors::Errors;
+use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::{Manifest, Subset, UNLABELLED};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Sampling, Size};
@@ -42,9 +44,16 @@ pub(crate) struct Args {
     /// The package to write, an ONNX file [default: BUILD.onnx in the current folder].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// After `imgcalc find --faster`, write this plain ONNX file instead of a package. It has your model's inputs and outputs.
-    #[arg(long, value_name = "FILE", conflicts_with = "out")]
+    /// Write this plain ONNX file instead of a package. For a trained net, it takes ordinary pixels. After `imgcalc find --faster`, it
+    /// has your model's inputs and outputs.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["out", "incremental"])]
     drop_in: Option<PathBuf>,
+    /// Also write the weights of the trained net to this safetensors file, and beside it a Python module that rebuilds the net in PyTorch.
+    #[arg(long, value_name = "FILE")]
+    weights: Option<PathBuf>,
+    /// After `imgcalc find --time`, test and deploy the net with this number in `imgcalc explore` instead of the winner.
+    #[arg(long, value_name = "N", conflicts_with_all = ["format", "files", "time", "space", "energy", "min_accuracy", "all_images", "incremental"])]
+    net: Option<usize>,
     /// Deploy this format [default: the confirmed one; with limits or without a confirmation, the most accurate
     /// one within the limits; with --min-accuracy, the fastest one].
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy"])]
@@ -109,18 +118,27 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let mut source = target.source().await?;
     let id = arguments.find_build(&mut source).await?;
     let before = with_answer(source.view(&id).await?)?;
-    ensure!(
-        arguments.drop_in.is_none() || before.build.faster().is_some(),
-        "--drop-in needs a build of `imgcalc find --faster`, which {id} is not"
-    );
+    arguments.check_files()?;
     if let Some(setup) = &before.build.model {
+        ensure!(
+            arguments.drop_in.is_none() || setup.faster.is_some(),
+            "--drop-in needs a trained net or a build of `imgcalc find --faster`; {id} leaves your model as it is"
+        );
+        ensure!(
+            arguments.weights.is_none() && arguments.net.is_none(),
+            "--weights and --net need a build that trains a net, but {id} is for your model"
+        );
         if setup.faster.is_some() {
             return block_in_place(|| faster::deploy(&arguments, &before, setup));
         }
         return block_in_place(|| model::deploy(&arguments, &before, setup));
     }
-    let (storage, confirmation) = arguments.choose(&before)?;
     let build = &before.build;
+    let entrant = arguments.entrant(&before)?;
+    let (storage, confirmation) = match &entrant {
+        Some(net) => (net.storage, None),
+        None => arguments.choose(&before)?,
+    };
     let base = block_in_place(|| Base::open_existing(&build.base))?;
     let manifest = block_in_place(|| {
         let manifest = dataset::load_manifest(&base, &build.dataset)?;
@@ -151,7 +169,8 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         .as_ref()
         .and_then(|found| request.confirmed(&before.results, found, storage));
     let confirmation = confirmation.filter(|_| confirmed.is_some());
-    let confirmed = confirmed.or_else(|| request.best_so_far(&before.results, &before.plan(), storage));
+    let best_so_far = || request.best_so_far(&before.results, &before.plan(), storage);
+    let confirmed = entrant.clone().or(confirmed).or_else(best_so_far);
     let mut limit = LossLimit::new(
         build,
         &before.results,
@@ -160,6 +179,21 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         arguments.lose,
         arguments.has_levers(),
     );
+    // Another entrant is tested on the same images as the winner.
+    let is_tournament = build.tournament.is_some();
+    let of_winner = || {
+        Errors::of(
+            build,
+            &before.plan(),
+            &before.results,
+            before.plan().findings.confirmation.as_ref()?,
+        )
+    };
+    if entrant.is_some()
+        && let Some(errors) = of_winner()
+    {
+        limit.images = errors.images;
+    }
     if let Some(groups) = &manifest.groups {
         limit.groups =
             block_in_place(|| dataset::load_groups_by_class(&base, &manifest, groups, limit.images))?;
@@ -224,7 +258,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
             PrecisionArg::Float32 => vec![Precision::Float32],
             PrecisionArg::Int8 => vec![Precision::Float32, Precision::Int8],
         },
-        images: if arguments.has_levers() || !is_tested {
+        images: if arguments.has_levers() || !is_tested || entrant.is_some() {
             limit.images
         } else {
             Subset::first(0, 0, 0)
@@ -258,13 +292,44 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         );
     }
 
-    let out = arguments.out(&build.name);
-    let (file, incremental) = publish::all(&order, &delivery, &levers, &limit, &out)?;
+    let out = arguments
+        .drop_in
+        .clone()
+        .unwrap_or_else(|| arguments.out(&build.name));
+    let (file, incremental) = publish::all(
+        &order,
+        &delivery,
+        &levers,
+        &limit,
+        &out,
+        arguments.drop_in.is_some(),
+    )?;
     let last = trained.swap_remove(levers.last);
+    let weights = arguments.weights.as_ref();
+    let weights = weights
+        .map(|out| block_in_place(|| export::weights(&after, &last, &file.package, out)))
+        .transpose()?;
+    let is_unseen = order.images.test > 0
+        || confirmation
+            .as_ref()
+            .map_or(!is_tournament && manifest.splits.test > 0, |found| found.unseen);
+    let time_us_max = confirmation
+        .as_ref()
+        .and_then(|found| found.joint.as_ref()?.time_us_max);
     let read_times = ReadTimes::of(&before.plan().answer(build), order.reference, levers.input);
     let shown = Shown {
         gain: Gain::of(&levers, &delivery, read_times),
         timed_against: order.reference,
+        drop_in: arguments
+            .drop_in
+            .as_ref()
+            .map(|_| export::DropIn::of(&file.package)),
+        weights,
+        net: last.net.title(),
+        unseen: is_unseen,
+        reference_net: build.net.title(),
+        time_us_max,
+        has_table: arguments.has_levers() || !is_tournament,
         last: file,
         build: id.clone(),
         measure: last.measure,
@@ -295,7 +360,9 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         .flat_map(|all| all.steps.iter().rev())
         .map(|step| format!(" {}", quoted(&step.file)))
         .collect();
-    shown::how_to_run(&out.to_string_lossy(), &early);
+    if shown.drop_in.is_none() {
+        shown::how_to_run(&out.to_string_lossy(), &early);
+    }
     if let Some(all) = shown.incremental.filter(|_| arguments.files.is_some()) {
         note!(
             "with ordinary files, your program takes the steps: it asks the next model while the confidence is below {}",
@@ -308,6 +375,25 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
 impl Args {
     fn out(&self, build: &str) -> PathBuf {
         self.out.clone().unwrap_or(format!("{build}.onnx").into())
+    }
+
+    /// Refuses weights that would take the place of the ONNX file, or be mixed with the summary.
+    fn check_files(&self) -> anyhow::Result<()> {
+        let Some(weights) = &self.weights else {
+            return Ok(());
+        };
+        ensure!(
+            weights
+                .extension()
+                .is_some_and(|extension| extension == "safetensors"),
+            "--weights {}: the name must end in .safetensors",
+            printable_path(weights)
+        );
+        ensure!(
+            ![&self.out, &self.drop_in].contains(&&self.weights),
+            "--weights needs a file of its own"
+        );
+        Ok(())
     }
 
     /// Whether accuracy may be traded for time.

@@ -395,6 +395,7 @@ impl<'a> Run<'a> {
             answers,
             names: Vec::new(),
             groups,
+            taken_for: Vec::new(),
         }
     }
 
@@ -425,6 +426,7 @@ impl<'a> Run<'a> {
             },
             names: setup.outputs.iter().map(|&output| setup.class(output)).collect(),
             groups: order.iter().filter_map(|&at| groups.get(at).copied()).collect(),
+            taken_for: Vec::new(),
         }
     }
 

@@ -125,6 +125,16 @@ pub struct Standing {
     /// `None` unless it has entered as a branch of the winner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch: Option<BranchSettings>,
+    /// `None` if its last training was on pictures that then missed the time limit, or has done harm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployable: Option<DeployableNet>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DeployableNet {
+    /// Its training, and its accuracy on the validation images.
+    pub task: TaskId,
+    pub accuracy: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -138,6 +148,10 @@ pub struct BranchSettings {
 impl Findings {
     /// `None` unless the build is a tournament that has timed its reference.
     pub fn standings(&self) -> Option<&Standings> {
-        self.own.get()
+        let joint = self.confirmation.as_ref().and_then(|found| found.joint.as_ref());
+        // The test has timed the winner again.
+        joint
+            .and_then(|joint| joint.tournament.as_ref())
+            .or(self.own.get())
     }
 }

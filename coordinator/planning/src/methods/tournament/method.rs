@@ -157,6 +157,10 @@ fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
     } else {
         Winner::Format
     };
+    let standings = found.joint.as_mut().and_then(|joint| joint.tournament.as_mut());
+    if let Some(winner) = standings.and_then(|standings| standings.entrants.first_mut()) {
+        winner.time_us = found.format.speed.time_us;
+    }
 }
 
 impl Candidates for Tournament {

@@ -2,7 +2,7 @@
 
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Role, Training};
-use super::findings::{BranchSettings, EarlyEnd, PreviousUse, Standing, Standings, Unspent};
+use super::findings::{BranchSettings, DeployableNet, EarlyEnd, PreviousUse, Standing, Standings, Unspent};
 use super::gpu::has_gpu;
 use super::recipe::Style;
 use super::variant::Origin;
@@ -13,7 +13,7 @@ use crate::methods::joint::findings::{Division, JointFindings};
 use crate::methods::joint::{self, FinalTest};
 use crate::performance::is_better_than_guessing;
 use imgcalc_shared::format::{Format, Size};
-use imgcalc_shared::task::{Files, Input, Storage, Trained};
+use imgcalc_shared::task::{Files, Input, Start, Storage, Trained};
 
 fn size(build: &Build, format: Format) -> Size {
     format.plane(build.size)
@@ -133,6 +133,25 @@ impl TournamentPlanner<'_, '_> {
         })
     }
 
+    fn deployable(&self, entrant: usize) -> Option<DeployableNet> {
+        if let Some((best, accuracy)) = self.best().filter(|(best, _)| best.entrant == entrant) {
+            return Some(DeployableNet {
+                task: best.id,
+                accuracy,
+            });
+        }
+        let own = &self.entrants[entrant];
+        let Start::Weights(task) = own.clean.start else {
+            return None;
+        };
+        let training = self.training(task)?;
+        let is_own = training.entrant == entrant && training.task.input == Input::Format(own.format);
+        is_own.then_some(DeployableNet {
+            task,
+            accuracy: training.accuracy,
+        })
+    }
+
     fn standings(&self) -> Standings {
         let build = self.draft.build;
         let leader = self.best().map(|(best, _)| best.entrant);
@@ -150,7 +169,7 @@ impl TournamentPlanner<'_, '_> {
                 .partial_cmp(&progress(a))
                 .unwrap_or(std::cmp::Ordering::Equal)
         });
-        let standing = |(_, own): (usize, &Entrant)| Standing {
+        let standing = |(at, own): (usize, &Entrant)| Standing {
             net: own.variant.net.clone(),
             is_pretrained: own.variant.is_pretrained(),
             keeps_statistics: own.style == Style::Gentle,
@@ -166,6 +185,7 @@ impl TournamentPlanner<'_, '_> {
                 rate_share: own.rate_share,
                 augmentation: own.augmentation,
             }),
+            deployable: self.deployable(at),
         };
         Standings {
             entrants: trained.into_iter().map(standing).collect(),

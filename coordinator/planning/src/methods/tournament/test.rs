@@ -210,6 +210,7 @@ impl TournamentPlanner<'_, '_> {
             threads: build.threads,
             names: false,
             groups: None,
+            confusions: rival.task.net.detector().is_none(),
         };
         for task in Vec::from_iter(self.rivals().into_iter().map(test)) {
             let rival = task.weights;

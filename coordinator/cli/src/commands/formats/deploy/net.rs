@@ -3,6 +3,7 @@
 use super::Args;
 use crate::run::amendment::{HowArgs, amend};
 use anyhow::{Context, ensure};
+use imgcalc_client::lead::key_facts::KeyFacts;
 use imgcalc_client::lead::{Summary, accuracy_words, recipe, speedup};
 use imgcalc_client::limits::why_none_fits;
 use imgcalc_client::target::Target;
@@ -11,7 +12,9 @@ use imgcalc_data::{Base, nets};
 use imgcalc_planning::build::{Amendment, Build};
 use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
-use imgcalc_planning::deploy::{Request, TrainedNet, as_deployed, best_within, can_serve, finalist_within};
+use imgcalc_planning::deploy::{
+    Request, TrainedNet, as_deployed, best_within, can_serve, entrant, finalist_within,
+};
 use imgcalc_planning::explore::Query;
 use imgcalc_planning::performance::is_better_than_guessing;
 use imgcalc_planning::plan::Results;
@@ -23,18 +26,33 @@ use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
 impl Args {
+    /// The net that `--net` names.
+    pub(super) fn entrant(&self, view: &BuildView) -> anyhow::Result<Option<TrainedNet>> {
+        let Some(number) = self.net else { return Ok(None) };
+        let id = &view.id;
+        ensure!(
+            view.build.tournament.is_some(),
+            "--net needs a build of `imgcalc find --time`, which {id} is not"
+        );
+        let net = entrant(&view.build, &view.results, &view.plan(), number);
+        net.map(Some).with_context(|| {
+            format!("build {id} has no trained net {number}; `imgcalc explore {id}` lists them")
+        })
+    }
+
     /// The format to deploy, and the confirmation if the net may come from it.
     pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Storage, Option<Confirmation>)> {
         let (id, plan) = (&view.id, view.plan());
         let answer = plan.answer(&view.build);
+        let key = KeyFacts::of(view, &plan, &answer);
         let has_two_recipes = answer
             .confirmation
             .as_ref()
             .is_some_and(Confirmation::has_two_recipes);
         if has_two_recipes && self.files == Some(view.build.reference()) {
             note!("deploying the reference, which has the spec's own net and settings");
-        } else if answer.best_so_far.is_some() {
-            // Its headline names the net.
+        } else if key.is_some() {
+            // The summary of the package names the net.
         } else if let Some(recipes) = answer.recipes.as_ref().filter(|_| view.build.joint.is_some()) {
             note!("the search has chosen {}", recipe::described_joint(&recipes.used));
         } else if let Some(recipes) = &answer.recipes {
@@ -68,6 +86,14 @@ impl Args {
             return Ok((Storage::Format(format), answer.confirmation));
         }
         let query = self.limits.query(&answer)?;
+        if let Some(key) = key.filter(|_| query == Query::default()) {
+            for warning in key.alerts.iter().chain(&key.warnings) {
+                note!("warning: {warning}");
+            }
+            let tested = answer.confirmation.as_ref().map(|found| found.used().name);
+            let storage = tested.or(answer.best_so_far.as_ref().map(|best| best.name));
+            return Ok((storage.context("the build has no net")?, answer.confirmation));
+        }
         if let (true, Some(found), Some(lead)) = (
             query == Query::default(),
             &answer.confirmation,
@@ -79,7 +105,6 @@ impl Args {
                 .format()
                 .context("the confirmation names no format")?;
             match found.winner {
-                _ if found.is_within_time() => note!("{}", lead.headline),
                 Winner::Format => note!("{}", lead.headline),
                 _ => note!(
                     "warning: deploying {format}, although the confirmation does not recommend it. {}",
@@ -90,21 +115,7 @@ impl Args {
                 .iter()
                 .filter(|&warning| Some(warning) != wrong_reference.as_ref())
                 .for_each(|warning| note!("warning: {warning}"));
-            let storage = if found.is_within_time() {
-                found.used().name
-            } else {
-                Storage::Format(format)
-            };
-            return Ok((storage, answer.confirmation));
-        }
-        if let Some((best, lead)) = answer.best_so_far.as_ref().zip(Summary::short(&answer))
-            && query == Query::default()
-        {
-            note!("{}", lead.headline);
-            lead.warnings
-                .iter()
-                .for_each(|warning| note!("warning: {warning}"));
-            return Ok((best.name, None));
+            return Ok((Storage::Format(format), answer.confirmation));
         }
         ensure!(
             view.build.joint.is_none() || answer.is_joint(),

@@ -8,13 +8,14 @@ use imgcalc_shared::package::{First, Package};
 use std::path::{Path, PathBuf};
 
 /// Returns the last package and the steps before it. Each names the one that answers before it: `net.onnx` names `net.first.onnx`,
-/// and that names `net.first-2.onnx`.
+/// and that names `net.first-2.onnx`. A drop-in file takes the place of a single package.
 pub(super) fn all(
     order: &Order,
     delivery: &Delivery,
     levers: &Levers,
     limit: &LossLimit,
     out: &Path,
+    is_drop_in: bool,
 ) -> anyhow::Result<(File, Option<Incremental>)> {
     let publish = |net: usize, first: Option<First>, suffix: &str, out: &Path| {
         let measured = &delivery.packages[net][order.precisions.len() - 1];
@@ -35,8 +36,13 @@ pub(super) fn all(
         {
             package.accuracy = effect.accuracy;
         }
-        let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
-        write(package, &bytes, out)
+        let bytes = if is_drop_in {
+            package.codebook = None;
+            package.drop_in(&draft, imgcalc_codec::ycbcr_of)
+        } else {
+            package.describing(&draft)
+        };
+        write(package, &bytes.map_err(anyhow::Error::msg)?, out)
     };
     let Some(effect) = levers.cascade.clone() else {
         return Ok((publish(levers.last, None, "", out)?, None));

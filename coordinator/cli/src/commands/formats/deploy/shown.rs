@@ -1,12 +1,14 @@
 //! What `imgcalc deploy` prints.
 
+use super::export::{DropIn, Weights};
 use crate::show::{lead, output};
 use imgcalc_client::lead::{reading, speedup};
+use imgcalc_client::names::unnamed;
 use imgcalc_client::units::{self, percent};
 use imgcalc_cluster::quoted;
 use imgcalc_planning::deploy::gain::Gain;
 use imgcalc_planning::deploy::levers::{Effect, Levers, Row};
-use imgcalc_program::note;
+use imgcalc_program::{note, printable_path};
 use imgcalc_shared::package::{Package, Precision};
 use imgcalc_shared::task::{Files, Input, Storage};
 use serde::{Serialize, Serializer};
@@ -51,6 +53,15 @@ pub(super) struct Incremental {
 pub(super) struct Shown {
     #[serde(flatten)]
     pub(super) last: File,
+    /// `None` unless the file is a drop-in file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) drop_in: Option<DropIn>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) weights: Option<Weights>,
+    /// The name of the net.
+    pub(super) net: String,
+    /// Whether the package's accuracy is that on test images.
+    pub(super) unseen: bool,
     pub(super) build: imgcalc_planning::build::BuildId,
     /// What the package's accuracy measures, and what guessing would score.
     pub(super) measure: String,
@@ -66,6 +77,14 @@ pub(super) struct Shown {
     pub(super) gain: Option<Gain>,
     #[serde(skip)]
     pub(super) timed_against: Files,
+    #[serde(skip)]
+    pub(super) reference_net: String,
+    /// The limit of the search, in µs per image.
+    #[serde(skip)]
+    pub(super) time_us_max: Option<f64>,
+    /// Whether the text compares the ways to serve the net.
+    #[serde(skip)]
+    pub(super) has_table: bool,
 }
 
 impl Shown {
@@ -76,7 +95,12 @@ impl Shown {
             package,
             codebook,
         } = &self.last;
-        let mut images = format!("{} of {} images", percent(Some(package.accuracy)), package.images);
+        let kind = if self.unseen { "test" } else { "validation" };
+        let mut images = format!(
+            "{} of {} {kind} images",
+            percent(Some(package.accuracy)),
+            units::grouped(package.images.into())
+        );
         if let Some(Incremental { effect, .. }) = &self.incremental {
             images += &if package.first.is_some() {
                 format!(
@@ -87,32 +111,40 @@ impl Shown {
                 format!("; {} with the early steps", percent(Some(effect.accuracy)))
             };
         }
-        let (used, all) = (self.train_images, self.train_images_available);
-        let trained = if used < all {
-            format!("{used} of {all} training images; --all-images uses them all")
+        let label = if self.drop_in.is_some() {
+            "drop-in file"
         } else {
-            format!("all {all} training images")
+            "package"
         };
-        let mut facts = vec![
-            ("package", file.display().to_string()),
-            ("build", self.build.to_string()),
-            ("format", self.levers.input.to_string()),
-            (&self.measure, images),
-            ("guessing", percent(Some(self.guessing))),
-            ("trained on", trained),
-            ("size", units::bytes(*bytes as f64)),
-        ];
+        let mut facts = vec![(
+            label,
+            format!("{}, {}", printable_path(file), units::bytes(*bytes as f64)),
+        )];
+        facts.extend(self.drop_in.as_ref().map_or(Vec::new(), DropIn::facts));
+        facts.extend([
+            ("net", format!("{}, from build {}", self.net, self.build)),
+            ("format", unnamed(&self.levers.input.to_string())),
+            (
+                &self.measure,
+                format!("{images}; guessing scores {}", percent(Some(self.guessing))),
+            ),
+        ]);
+        if self.train_images < self.train_images_available {
+            let [used, all] =
+                [self.train_images, self.train_images_available].map(|images| units::grouped(images.into()));
+            let advice = if self.has_table {
+                "; --all-images uses them all"
+            } else {
+                ""
+            };
+            facts.push(("trained on", format!("{used} of {all} training images{advice}")));
+        }
+        facts.extend(self.speed_facts());
         facts.extend(
             codebook
                 .as_ref()
                 .map(|file| ("codebook", format!("{}, for small files", file.display()))),
         );
-        facts.extend(self.logit_difference.map(|most| {
-            (
-                "logits",
-                format!("within {most:.1e} of the trained net's, in floats"),
-            )
-        }));
         for step in self.incremental.iter().flat_map(|all| &all.steps) {
             let nets = if step.nets == 1 {
                 "one net".into()
@@ -129,33 +161,61 @@ impl Shown {
                 ),
             ));
         }
-        facts.extend(self.levers.rows.last().and_then(|row| row.latency_us).map(|us| {
-            (
-                "latency",
-                format!("{} for a single image, through all steps", units::time(us)),
-            )
-        }));
-        let gain = self.gain.map(|gain| self.gain_words(gain)).unwrap_or_default();
-        output::sections([output::facts(facts), lead::wrapped(&gain), table(&self.levers)])
+        facts.extend(self.weights.as_ref().map_or(Vec::new(), Weights::facts));
+        if !self.has_table {
+            return output::facts(facts);
+        }
+        let parts = self
+            .gain
+            .map(|gain| speedup::breakdown(self.levers.input, gain.speedup, gain.speedup_parts));
+        output::sections([
+            output::facts(facts),
+            lead::wrapped(&unnamed(&parts.unwrap_or_default())),
+            table(&self.levers),
+        ])
     }
 
-    fn gain_words(&self, gain: Gain) -> String {
-        let files = name(Storage::Files(self.timed_against));
-        let whole = format!(
-            "The package is {} than the spec's net on {files}.",
-            speedup::words(gain.speedup)
-        );
-        let unconverted = gain.speedup_unconverted.map(|unconverted| {
-            format!(
-                "That is for converted images; given the {files} themselves, it is {}.",
-                speedup::words(unconverted)
-            )
+    /// The times of the package. A drop-in file does more work, which is not timed.
+    fn speed_facts(&self) -> Vec<(&str, String)> {
+        let Some((row, time_us)) = self.levers.rows.last().and_then(|row| Some((row, row.time_us?))) else {
+            return Vec::new();
+        };
+        let label = if self.drop_in.is_some() {
+            "as a package"
+        } else {
+            "time"
+        };
+        let limit = self.time_us_max.map_or(String::new(), |us| {
+            format!("; the search allowed {}", units::time(us))
         });
-        let breakdown = speedup::breakdown(self.levers.input, gain.speedup, gain.speedup_parts);
-        Vec::from_iter([whole].into_iter().chain(unconverted).chain([breakdown]))
-            .join(" ")
-            .trim_end()
-            .into()
+        let mut facts = vec![(
+            label,
+            format!(
+                "{} an image here, on {}{limit}",
+                units::time(time_us),
+                self.levers.serving
+            ),
+        )];
+        facts.extend(
+            row.latency_us
+                .map(|us| ("", format!("{} for a single image", units::time(us)))),
+        );
+        if let Some(gain) = self.gain {
+            let files = name(Storage::Files(self.timed_against));
+            facts.push((
+                "",
+                format!(
+                    "{} than {} on {files}",
+                    speedup::words(gain.speedup),
+                    self.reference_net
+                ),
+            ));
+            let unconverted = gain.speedup_unconverted.map(speedup::words);
+            facts.extend(
+                unconverted.map(|words| ("", format!("{words} if it is given the {files} themselves"))),
+            );
+        }
+        facts
     }
 }
 

@@ -30,49 +30,49 @@ pub(super) struct Faster {
 }
 
 /// What a proof has measured, and what it does not cover.
-fn about_sample(proof: &Proof) -> Vec<String> {
+fn about_sample(proof: &Proof) -> Vec<(&'static str, String)> {
     let protection = proof.protection.as_ref();
     let suspects = classes::suspects(protection);
-    let allows_changes = suspects.is_none() && (proof.variant.is_none() || proof.model_share > 0.0);
-    let mut sentences = vec![format!(
-        "In a fresh random sample of {} images, {} would have changed {}{}; {}the table's share may differ.",
-        grouped(proof.images),
-        proof
-            .variant
-            .map_or("the student".into(), |variant| variant.to_string()),
-        grouped(if suspects.is_some() {
-            proof.changed_before_repair
-        } else {
-            proof.changed
-        }),
-        if suspects.is_some() {
-            " without a repair"
-        } else {
-            ""
-        },
-        if allows_changes {
-            "its threshold was set to allow that many, so "
-        } else {
-            ""
-        },
-    )];
-    sentences.extend(suspects);
-    sentences.extend(classes::deferred(&proof.deferred));
-    sentences.extend(proof.classes.iter().map(classes::measured));
-    sentences.extend(classes::unprotected(protection));
-    sentences.push("The proof covers the answers of all files together, not a single subfolder.".into());
-    if proof.variant.is_some() {
-        return sentences;
-    }
-    let scale = if proof.is_calibrated {
-        "The student's confidences are mapped to the model's scale, without a proof"
+    let (changed, repair) = if suspects.is_some() {
+        (proof.changed_before_repair, " without a repair")
     } else {
-        "Any confidences of the student are on its own scale"
+        (proof.changed, "")
     };
-    sentences.push(format!(
-        "{scale}; to prove a cut-off, give it as --threshold; the model's answers are kept."
-    ));
-    sentences
+    let answerer = proof
+        .variant
+        .map_or("the student".into(), |variant| variant.to_string());
+    let mut facts = vec![(
+        "sample",
+        format!(
+            "{answerer} would have changed {} of {} fresh images{repair}",
+            grouped(changed),
+            grouped(proof.images)
+        ),
+    )];
+    let measured = proof.classes.iter().map(classes::measured);
+    let about_classes = suspects
+        .into_iter()
+        .chain(classes::deferred(&proof.deferred))
+        .chain(measured);
+    facts.extend(
+        about_classes
+            .filter(|text| !text.is_empty())
+            .map(|text| ("classes", text)),
+    );
+    facts.extend(classes::unprotected(protection).map(|text| ("warning", text)));
+    facts.push(("not proved", "the share in a single subfolder".into()));
+    if proof.variant.is_none() {
+        let scale = if proof.is_calibrated {
+            "mapped to the model's scale"
+        } else {
+            "on its own scale"
+        };
+        facts.push((
+            "",
+            format!("the student's confidences, which are {scale}; --threshold proves a cut-off"),
+        ));
+    }
+    facts
 }
 
 /// What the limit means for this model.
@@ -88,20 +88,24 @@ fn claim(lose: f64, model: Option<&Model>) -> String {
     }
 }
 
-fn gain_in_words(gain: &Gain) -> String {
+fn about_gain(gain: &Gain) -> Vec<(&'static str, String)> {
     let verdict = |speedup: f64| {
         if speedup > 1.0 {
-            format!("{speedup:.1}× as fast")
+            format!("{speedup:.1}× as fast as the model alone")
         } else {
-            format!("{:.0} % more", 100.0 / speedup - 100.0)
+            format!("{:.0} % more time than the model alone", 100.0 / speedup - 100.0)
         }
     };
     let [busy, model] = [gain.seconds, gain.model_seconds].map(units::duration);
+    let cost = (
+        "cost",
+        format!("{busy} of CPU or GPU time, against about {model}"),
+    );
     let Some(elapsed) = gain.elapsed else {
-        return format!(
-            "With all set-up, this took {busy} of CPU or GPU time. The model alone would have taken about {model}, so that is {}.",
-            verdict(gain.speedup)
-        );
+        return vec![
+            ("speed", format!("{}, with all set-up", verdict(gain.speedup))),
+            cost,
+        ];
     };
     let counted = |count: u32, word: &str| match count {
         0 => None,
@@ -112,14 +116,20 @@ fn gain_in_words(gain: &Gain) -> String {
         counted(elapsed.gpus, "GPU"),
         counted(elapsed.devices.saturating_sub(elapsed.gpus), "core"),
     ];
-    format!(
-        "With all set-up and waiting, this took {} on {}. The model alone would have taken about {}, so that is {}. They were busy for {busy} in all, \
-         against about {model}.",
+    let took = format!(
+        "{} on {}, against about {}",
         units::duration(elapsed.seconds),
         Vec::from_iter(devices.into_iter().flatten()).join(" and "),
-        units::duration(elapsed.model_seconds),
-        verdict(elapsed.speedup)
-    )
+        units::duration(elapsed.model_seconds)
+    );
+    vec![
+        (
+            "speed",
+            format!("{}, with all set-up and waiting", verdict(elapsed.speedup)),
+        ),
+        ("took", took),
+        cost,
+    ]
 }
 
 impl Faster {
@@ -148,45 +158,49 @@ impl Faster {
         })
     }
 
-    pub(super) fn text(&self) -> String {
-        let mut sentences = Vec::new();
-        if self.is_outdated && !self.proofs.is_empty() {
-            sentences.push(OUTDATED.into());
-        } else if let Some((proof, lose)) = self.proofs.last().zip(self.lose) {
-            let recalls = proof
-                .classes
-                .iter()
-                .map(|check| format!(", and the table {}", classes::proved(check)));
-            let scope = if self.proofs.len() > 1 {
-                format!(
-                    " Each of {} runs has proved that for its own files; the latest follows.",
-                    self.proofs.len()
-                )
+    /// One fact a line. A student that has not answered, or an outdated proof, comes first.
+    pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
+        let mut facts = Vec::new();
+        if let Some(why) = &self.no_students {
+            let which = if self.proofs.is_empty() {
+                ""
             } else {
-                String::new()
+                " the latest files"
             };
-            sentences.push(format!(
-                "With 95 % certainty, {}{}.{scope}",
-                claim(lose, self.model.as_ref()),
-                recalls.collect::<String>()
+            facts.push((
+                "warning",
+                format!("No student has answered{which}, because {}.", printable(why)),
             ));
-            sentences.extend(about_sample(proof));
         }
-        let whose = if self.proofs.is_empty() {
-            "No student has answered"
-        } else {
-            "No student has answered the latest files"
-        };
-        sentences.extend(
-            self.no_students
-                .iter()
-                .map(|why| format!("{whose}, because {}.", printable(why))),
-        );
+        let is_outdated = self.is_outdated && !self.proofs.is_empty();
+        facts.extend(is_outdated.then(|| ("warning", OUTDATED.into())));
         let gain = self
             .gain
             .iter()
             .filter(|gain| !self.proofs.is_empty() || gain.seconds >= 60.0);
-        sentences.extend(gain.map(gain_in_words));
-        sentences.join(" ")
+        facts.extend(gain.flat_map(about_gain));
+        if let Some((proof, lose)) = self.proofs.last().zip(self.lose).filter(|_| !is_outdated) {
+            facts.push((
+                "proved",
+                format!("with 95 % certainty, {}", claim(lose, self.model.as_ref())),
+            ));
+            facts.extend(
+                proof
+                    .classes
+                    .iter()
+                    .map(|check| ("", format!("and the table {}", classes::proved(check)))),
+            );
+            if self.proofs.len() > 1 {
+                facts.push((
+                    "",
+                    format!(
+                        "by each of {} runs, for its own files; the latest follows",
+                        self.proofs.len()
+                    ),
+                ));
+            }
+            facts.extend(about_sample(proof));
+        }
+        facts
     }
 }

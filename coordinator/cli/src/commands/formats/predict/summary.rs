@@ -247,20 +247,10 @@ impl Summary {
         }));
         facts.extend(self.usage.facts());
         facts.push(("see the answers", self.report.clone()));
-        let sentences = self
-            .audit
-            .iter()
-            .map(Audit::text)
-            .chain(self.faster.iter().map(Faster::text));
-        let sentences = sentences
-            .filter(|text| !text.is_empty())
-            .map(|text| lead::wrapped(&text));
-        output::sections(
-            [output::facts(facts)]
-                .into_iter()
-                .chain(self.classes())
-                .chain(sentences),
-        )
+        let faster = self.faster.iter().flat_map(Faster::facts);
+        let audit = self.audit.iter().map(|audit| ("audit", audit.text()));
+        let students = lead::labelled(faster.chain(audit), &[]);
+        output::sections([students, output::facts(facts)].into_iter().chain(self.classes()))
     }
 
     fn classes(&self) -> Option<String> {

@@ -1,0 +1,81 @@
+//! The short answer of a search: one fact a line. [`Summary`] has the reasons and the methods.
+
+mod faster;
+mod model;
+mod search;
+
+use super::Summary;
+use crate::names::unnamed;
+use crate::progress::Cost;
+use crate::units::{self, grouped};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::explore::Answer;
+use imgcalc_planning::plan::Plan;
+
+pub use search::best_in_a_line;
+
+/// Plain text.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyFacts {
+    /// What a reader must not miss, such as a missed limit. It comes first.
+    pub alerts: Vec<String>,
+    /// Each with its label. One without a label adds to the fact before it.
+    pub facts: Vec<(String, String)>,
+    pub warnings: Vec<String>,
+}
+
+impl KeyFacts {
+    /// `None` unless the build has an answer, and searches within a time or for a model.
+    pub fn of(view: &BuildView, plan: &Plan, answer: &Answer) -> Option<KeyFacts> {
+        let mut summary = Summary::of(answer)?;
+        summary
+            .warnings
+            .retain(|warning| !summary.asides.contains(warning));
+        let mut own = KeyFacts {
+            warnings: summary.warnings.clone(),
+            ..KeyFacts::default()
+        };
+        if let Some(best) = &answer.best_so_far {
+            search::untested(&mut own, best);
+        } else if let Some(found) = &answer.faster {
+            faster::add(&mut own, found, &summary);
+        } else {
+            let found = answer.confirmation.as_ref()?;
+            match (&found.model, &found.joint) {
+                (Some(findings), _) => model::add(&mut own, found, findings),
+                (None, Some(joint)) => search::tested(&mut own, view, plan, found, joint)?,
+                (None, None) => return None,
+            }
+        }
+        own.add_cost(view, plan);
+        let values = own.facts.iter_mut().map(|(_, value)| value);
+        for text in values.chain(&mut own.alerts).chain(&mut own.warnings) {
+            *text = unnamed(text);
+        }
+        Some(own)
+    }
+
+    fn add(&mut self, label: &str, value: impl Into<String>) {
+        self.facts.push((label.into(), value.into()));
+    }
+
+    fn add_cost(&mut self, view: &BuildView, plan: &Plan) {
+        let cost = Cost::of(view, plan);
+        let seconds = units::duration(cost.worker_seconds_spent);
+        let money = cost.spending.money.map(|money| format!(", costing {money:.2}"));
+        let budget = view.build.limit().map(|limit| format!("; the budget is {limit}"));
+        let [money, budget] = [money, budget].map(Option::unwrap_or_default);
+        self.add("cost", format!("{seconds} of worker time{money}{budget}"));
+        if let Some(unspent) = plan.findings.standings().and_then(|standings| standings.unspent) {
+            let reason = super::tournament::early_end(unspent.reason);
+            self.add("", format!("it ended early, because {reason}"));
+        }
+        if let Some(left_out) = plan.left_out(&view.build) {
+            self.add("", left_out);
+        }
+    }
+}
+
+fn whole_bytes(bytes: f64) -> String {
+    format!("{} bytes", grouped(bytes.round() as u64))
+}

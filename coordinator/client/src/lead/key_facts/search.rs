@@ -1,0 +1,291 @@
+//! The key facts of a search for a format and a net within a time.
+
+use super::{KeyFacts, whole_bytes};
+use crate::lead::headline::{described, in_groups};
+use crate::lead::{SIZE, compared, speedup, tournament};
+use crate::units::{self, grouped, percent};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
+use imgcalc_planning::explore::BestSoFar;
+use imgcalc_planning::methods::joint::findings::JointFindings;
+use imgcalc_planning::methods::tournament::findings::Standings;
+use imgcalc_planning::net_errors::Errors;
+use imgcalc_planning::plan::Plan;
+use imgcalc_program::printable;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::task::{Codec, Files, Storage};
+use imgcalc_shared::training::Net;
+
+/// For the progress of a search.
+pub fn best_in_a_line(best: &BestSoFar) -> String {
+    format!(
+        "best so far: {}; validation {} {}, about {} an image",
+        net_on(&best.net, best.size),
+        best.measure,
+        percent(Some(best.accuracy)),
+        units::time(best.time_us)
+    )
+}
+
+fn net_on(net: &Net, Size { height, width }: Size) -> String {
+    format!("{}, on {height}×{width} pixels", net.title())
+}
+
+pub(super) fn untested(key: &mut KeyFacts, best: &BestSoFar) {
+    let time = units::time(best.time_us);
+    let limit = units::budget(best.time_us_max, best.time);
+    if !best.beats_guessing {
+        key.alerts
+            .push(tournament::useless(&best.measure, best.accuracy, best.guessing));
+    }
+    if best.time_us > best.time_us_max {
+        key.alerts.push(format!(
+            "The best net so far misses the time limit: it takes {time}, where {limit} is allowed."
+        ));
+    }
+    let since = if best.was_trained_further {
+        ", before it was trained further"
+    } else {
+        ""
+    };
+    let images = grouped(best.images.into());
+    key.add("best net so far", net_on(&best.net, best.size));
+    key.add(
+        &best.measure,
+        format!(
+            "{} on {images} validation images{since}",
+            percent(Some(best.accuracy))
+        ),
+    );
+    key.add("time", format!("about {time} an image, where {limit} is allowed"));
+    key.add("", format!("on {}", best.serving));
+    key.add("stored as", best.name.to_string());
+}
+
+/// `None` without a time limit.
+pub(super) fn tested(
+    key: &mut KeyFacts,
+    view: &BuildView,
+    plan: &Plan,
+    found: &Confirmation,
+    joint: &JointFindings,
+) -> Option<()> {
+    let limit_us = joint.time_us_max?;
+    let used = found.used();
+    let found_net = found
+        .recipes
+        .as_ref()
+        .filter(|_| found.winner != Winner::Reference);
+    let net = found_net.map_or(&view.build.net, |recipes| &recipes.used.net);
+    let time = units::time(used.speed.time_us);
+    let limit = units::budget(limit_us, joint.time);
+    if found.is_useless() {
+        key.alerts
+            .push(tournament::useless(&found.measure, used.accuracy, found.guessing));
+    }
+    if !joint.admits(used.speed.time_us) {
+        key.alerts.push(format!(
+            "The time limit is missed: the net takes {time}, where {limit} is allowed. It was within the limit when it was chosen; \
+             `imgcalc profile measure {}` times it again.",
+            view.id
+        ));
+    }
+    key.add("net", net_on(net, used.size));
+    let errors = Errors::of(&view.build, plan, &view.results, found);
+    add_accuracy(key, found, errors.as_ref());
+    if found.is_useless() {
+        return Some(());
+    }
+
+    let is_close = used.speed.time_us > limit_us && joint.admits(used.speed.time_us);
+    let close = if is_close {
+        "; timings vary by more than that"
+    } else {
+        ""
+    };
+    key.add(
+        "time",
+        format!("{time} an image, where {limit} is allowed{close}"),
+    );
+    let serving = found.serving.map(|serving| format!("on {serving}"));
+    let gain = (found.winner != Winner::Reference).then(|| {
+        format!(
+            "{} than {}",
+            speedup::words(used.speed.speedup),
+            view.build.net.title()
+        )
+    });
+    let conditions = Vec::from_iter(gain.into_iter().chain(serving));
+    if !conditions.is_empty() {
+        key.add("", conditions.join(", "));
+    }
+    match used.on_source_us {
+        _ if used.name == Storage::Files(Files::Source) => {}
+        Some(us) if !joint.admits(us) => key.add(
+            "unconverted",
+            format!(
+                "{} on your files as they are, which misses the limit",
+                units::time(us)
+            ),
+        ),
+        Some(us) => key.add(
+            "unconverted",
+            format!("{} on your files as they are", units::time(us)),
+        ),
+        None => key.add(
+            "unconverted",
+            "not timed; your files as they are must first be decoded and resized",
+        ),
+    }
+    add_bytes(key, found);
+    if let Some(standings) = &joint.tournament {
+        add_learning(key, standings);
+    }
+    Some(())
+}
+
+fn add_accuracy(key: &mut KeyFacts, found: &Confirmation, errors: Option<&Errors>) {
+    let interval = errors
+        .map(|errors| errors.interval)
+        .map_or(String::new(), |[low, high]| {
+            format!(" (95 % interval: {})", units::interval(Some(low), Some(high)))
+        });
+    let kind = if found.unseen { "unseen" } else { "validation" };
+    key.add(
+        &found.measure,
+        format!(
+            "{}{interval}, on {} {kind} images{}",
+            percent(Some(found.used().accuracy)),
+            grouped(found.images.into()),
+            in_groups(found.images, found.groups)
+        ),
+    );
+    if let Some(weakest) = errors.and_then(weakest_class) {
+        key.add("weakest class", weakest);
+    }
+}
+
+/// `None` if no class has an error.
+fn weakest_class(errors: &Errors) -> Option<String> {
+    let name = |class: u16| match errors.names.get(usize::from(class)) {
+        Some(name) => format!("“{}”", printable(name)),
+        None => format!("number {class}"),
+    };
+    let &(class, accuracy) = errors
+        .weakest_first()
+        .first()
+        .filter(|(_, accuracy)| *accuracy < 1.0)?;
+    let size = errors.sizes.get(usize::from(class));
+    let images = size.map_or(String::new(), |&size| {
+        format!(" of {} images", grouped(size.into()))
+    });
+    let confusion = errors
+        .confusions()
+        .into_iter()
+        .find(|confusion| confusion.class == class);
+    let taken_for = confusion.map_or(String::new(), |own| {
+        format!("; most often taken for {}", name(own.taken_for))
+    });
+    Some(format!(
+        "{}: {}{images}{taken_for}",
+        name(class),
+        percent(Some(accuracy))
+    ))
+}
+
+fn add_bytes(key: &mut KeyFacts, found: &Confirmation) {
+    let used = found.used();
+    let reference = &found.reference;
+    let source = match reference.name {
+        Storage::Files(Files::Source | Files::SourceScaled) => "your files".into(),
+        _ => format!(
+            "your images as PNG files of {}×{} pixels",
+            reference.size.height, reference.size.width
+        ),
+    };
+    if found.winner == Winner::Reference {
+        key.add("stored as", source);
+        return key.add("size", format!("{} an image", whole_bytes(used.bytes)));
+    }
+    key.add("stored as", described(used));
+    key.add(
+        "size",
+        format!(
+            "{} an image: {} than {source} ({})",
+            whole_bytes(used.bytes),
+            compared(used.bytes, reference.bytes, SIZE),
+            whole_bytes(reference.bytes)
+        ),
+    );
+    let is_jpeg = |one: &Contender| one.name.input().codec().is_some_and(Codec::is_fast);
+    for other in found.finalists.iter().filter(|one| one.name != used.name) {
+        let (label, what) = match other.name {
+            Storage::Format(_) => ("best format", String::new()),
+            Storage::Files(_) if is_jpeg(other) => ("best JPEG", format!(": {}", described(other))),
+            Storage::Files(_) => ("other files", format!(": {}", described(other))),
+        };
+        key.add(
+            label,
+            format!(
+                "{} at {}{what}",
+                whole_bytes(other.bytes),
+                percent(Some(other.accuracy))
+            ),
+        );
+    }
+    if !found.finalists.iter().any(is_jpeg) {
+        key.add("best JPEG", "not tested; a larger --budget compares JPEG files");
+    }
+}
+
+fn add_learning(key: &mut KeyFacts, standings: &Standings) {
+    if let Some(previous) = standings
+        .previous
+        .as_ref()
+        .filter(|previous| previous.has_entered)
+    {
+        let outcome = if previous.has_won {
+            "the net goes on from it"
+        } else {
+            "it competed, and lost"
+        };
+        key.add("earlier winner", format!("{}; {outcome}", previous.build));
+    }
+    let has_taught = standings
+        .teacher
+        .as_ref()
+        .is_some_and(|teacher| teacher.is_learned_from);
+    if let Some(teacher) = &standings.teacher {
+        let (accuracy, images, split) = match teacher.test_accuracy {
+            Some(accuracy) => (accuracy, teacher.test_images, "unseen"),
+            None => (teacher.accuracy, teacher.validation_images, "validation"),
+        };
+        key.add(
+            if has_taught { "its teacher" } else { "a slower net" },
+            format!(
+                "{} on {} {split} images: {}, frozen, without a time limit",
+                percent(Some(accuracy)),
+                grouped(images.into()),
+                teacher.net
+            ),
+        );
+    }
+    if let Some(unlabelled) = standings
+        .unlabelled
+        .filter(|own| own.used > 0 && !own.are_labels_rejected)
+    {
+        let labeller = if has_taught {
+            "the teacher and the winner"
+        } else {
+            "the winner itself"
+        };
+        key.add(
+            "unlabelled",
+            format!(
+                "{} of {} images were used, labelled by {labeller}",
+                grouped(unlabelled.used.into()),
+                grouped(unlabelled.available.into())
+            ),
+        );
+    }
+}
