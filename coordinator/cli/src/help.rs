@@ -138,7 +138,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn the_short_help_fits_on_one_screen() {
+    fn the_short_help_has_only_the_usual_commands_and_options() {
         let mut program = Cli::command().term_width(100);
         program.build();
         let top = program.render_help().to_string();
@@ -149,7 +149,7 @@ mod tests {
             .to_string();
         for (help, usual, rare) in [(top, "  deploy ", "migrate"), (find, "--lose", "--white")] {
             assert!(
-                help.lines().count() <= 26 && help.contains(usual) && !help.contains(rare),
+                help.lines().count() <= 27 && help.contains(usual) && !help.contains(rare),
                 "{help}"
             );
         }

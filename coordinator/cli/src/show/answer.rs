@@ -377,7 +377,7 @@ fn short(view: &BuildView, plan: &Plan, answer: &Answer, source: &[String], targ
     {
         next.push(("package it", command("deploy")));
     }
-    if let Some(key) = KeyFacts::of(view, plan, answer) {
+    if let Some(key) = tokio::task::block_in_place(|| KeyFacts::with_source(view, plan, answer)) {
         next.push(("details", command("explain")));
         return lead::key_facts(&key, &next);
     }

@@ -12,7 +12,7 @@ const COLUMNS: usize = 100;
 /// The columns of a confirmation that an answer leaves to `imgcalc explore`.
 const DETAILS: [&str; 5] = ["difference", "faster", "images/s", "as a file", "small file"];
 /// The width that labels leave for a fact or a command.
-const FACT_COLUMNS: usize = COLUMNS - 6;
+const FACT_COLUMNS: usize = COLUMNS - 16;
 
 /// One fact a line, and then the commands.
 pub(crate) fn key_facts(key: &KeyFacts, next: &[(&str, String)]) -> String {

@@ -45,7 +45,7 @@ pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {
         lead.headline = tournament::useless(&found.measure, found.used().accuracy, found.guessing);
     }
     if joint.images_seen < joint.reference_images_wanted {
-        lead.warnings.push(format!(
+        lead.warn_aside(format!(
             "The budget trained the winner on only {} images in all epochs together. A larger --budget continues.",
             grouped(joint.images_seen)
         ));

@@ -9,6 +9,8 @@ use crate::names::unnamed;
 use crate::progress::Cost;
 use crate::units::{self, grouped};
 use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::{Base, dataset};
+use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
 
@@ -27,6 +29,24 @@ pub struct KeyFacts {
 impl KeyFacts {
     /// `None` unless the build has an answer, and searches within a time or for a model.
     pub fn of(view: &BuildView, plan: &Plan, answer: &Answer) -> Option<KeyFacts> {
+        KeyFacts::new(view, plan, answer, None)
+    }
+
+    /// The same with the size of the source's files, if the base can be read. It blocks.
+    pub fn with_source(view: &BuildView, plan: &Plan, answer: &Answer) -> Option<KeyFacts> {
+        let is_needed = answer
+            .confirmation
+            .as_ref()
+            .is_some_and(|found| found.is_within_time());
+        KeyFacts::new(
+            view,
+            plan,
+            answer,
+            is_needed.then(|| source_bytes(&view.build)).flatten(),
+        )
+    }
+
+    fn new(view: &BuildView, plan: &Plan, answer: &Answer, source_bytes: Option<f64>) -> Option<KeyFacts> {
         let mut summary = Summary::of(answer)?;
         summary
             .warnings
@@ -43,7 +63,7 @@ impl KeyFacts {
             let found = answer.confirmation.as_ref()?;
             match (&found.model, &found.joint) {
                 (Some(findings), _) => model::add(&mut own, found, findings),
-                (None, Some(joint)) => search::tested(&mut own, view, plan, found, joint)?,
+                (None, Some(joint)) => search::tested(&mut own, view, plan, found, joint, source_bytes)?,
                 (None, None) => return None,
             }
         }
@@ -70,10 +90,27 @@ impl KeyFacts {
             let reason = super::tournament::early_end(unspent.reason);
             self.add("", format!("it ended early, because {reason}"));
         }
-        if let Some(left_out) = plan.left_out(&view.build) {
+        let joint = plan
+            .findings
+            .confirmation
+            .as_ref()
+            .and_then(|found| found.joint.as_ref());
+        if let Some(joint) = joint.filter(|joint| joint.images_seen < joint.reference_images_wanted) {
+            let images = grouped(joint.images_seen);
+            self.add(
+                "",
+                format!("the winner has seen only {images} images; a larger --budget trains it further"),
+            );
+        } else if let Some(left_out) = plan.left_out(&view.build) {
             self.add("", left_out);
         }
     }
+}
+
+/// The mean size of the files that were imported.
+fn source_bytes(build: &Build) -> Option<f64> {
+    let manifest = dataset::load_manifest(&Base::open_existing(&build.base).ok()?, &build.dataset).ok()?;
+    (manifest.source_bytes > 0).then(|| manifest.source_bytes as f64 / f64::from(manifest.splits.total()))
 }
 
 fn whole_bytes(bytes: f64) -> String {

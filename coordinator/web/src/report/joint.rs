@@ -14,10 +14,13 @@ use imgcalc_planning::explore::Answer;
 use imgcalc_planning::methods::tournament::findings::Standings;
 use imgcalc_planning::plan::Plan;
 use imgcalc_program::printable;
+use tokio::task::block_in_place;
 
 /// `None` unless it is a search within a time that has an answer. It blocks while it reads images.
 pub(crate) fn sections(view: &BuildView, plan: &Plan, answer: &Answer) -> Option<String> {
-    let key = KeyFacts::of(view, plan, answer).filter(|_| answer.is_joint())?;
+    let key = answer
+        .is_joint()
+        .then(|| block_in_place(|| KeyFacts::with_source(view, plan, answer)))??;
     let standings = plan.findings.standings();
     let format = answer.confirmation.as_ref().map(|found| {
         let pictures = seen::pictures(&view.build, found);

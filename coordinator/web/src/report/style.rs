@@ -142,6 +142,7 @@ const CHART_RULES: &str = "
 .wrap :is(td.l,th.l){white-space:normal;overflow-wrap:anywhere}
 .scenes.seen figure{flex:0 1 224px;min-width:0;margin:0 0 10px;font-size:.85rem;overflow-wrap:anywhere}
 .scenes.seen{flex-wrap:nowrap}
+p.quiet+.wrap{margin-top:12px}
 .facts{display:grid;grid-template-columns:auto minmax(0,1fr);gap:4px 18px;margin:0}
 .facts dt{grid-column:1;color:var(--quiet)}
 .facts dd{grid-column:2;margin:0;overflow-wrap:anywhere}

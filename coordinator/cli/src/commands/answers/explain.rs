@@ -111,6 +111,7 @@ fn of_all(view: &BuildView, plan: &Plan, target: &Target) -> anyhow::Result<(Val
             String::new()
         },
         held_back.unwrap_or_default().into(),
+        plan.left_out(&view.build).unwrap_or_default(),
         findings.standings().map_or(String::new(), tournament::text),
         answer::code_changes(view, &answer, target),
         embedding.map_or(String::new(), |facts| embedding::story(facts).join("\n")),

@@ -204,8 +204,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 /// What has won, the other nets, and the first rows of the errors.
 fn of_joint_search(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) -> anyhow::Result<()> {
     let id = &view.id;
-    let won =
-        KeyFacts::of(view, plan, answer).map_or_else(|| lead::of(answer), |key| lead::key_facts(&key, &[]));
+    let won = block_in_place(|| KeyFacts::with_source(view, plan, answer))
+        .map_or_else(|| lead::of(answer), |key| lead::key_facts(&key, &[]));
     let nets = match plan.findings.standings() {
         Some(standings) => tournament::other_nets(standings, id),
         None => net_search::text(&view.build, plan),

@@ -19,6 +19,8 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::confirm::levers::Check;
+use imgcalc_planning::confirm::paired::Score;
+use imgcalc_planning::confirm::result::beats_guessing;
 use imgcalc_planning::deploy::gain::{Gain, ReadTimes};
 use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
 use imgcalc_planning::deploy::{Request, TrainedNet, early};
@@ -304,7 +306,16 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         &out,
         arguments.drop_in.is_some(),
     )?;
-    let last = trained.swap_remove(levers.last);
+    let mut last = trained.swap_remove(levers.last);
+    if let Some(answers) = delivery.packages[0][0]
+        .answers
+        .as_ref()
+        .filter(|_| entrant.is_some())
+    {
+        let measure = build.scratch.measure;
+        last.guessing = Score::of(&[answers], measure).guessing;
+        last.beats_guessing = beats_guessing(&[answers], measure, order.images.total());
+    }
     let weights = arguments.weights.as_ref();
     let weights = weights
         .map(|out| block_in_place(|| export::weights(&after, &last, &file.package, out)))

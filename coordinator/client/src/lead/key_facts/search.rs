@@ -69,6 +69,7 @@ pub(super) fn tested(
     plan: &Plan,
     found: &Confirmation,
     joint: &JointFindings,
+    source_bytes: Option<f64>,
 ) -> Option<()> {
     let limit_us = joint.time_us_max?;
     let used = found.used();
@@ -137,7 +138,7 @@ pub(super) fn tested(
             "not timed; your files as they are must first be decoded and resized",
         ),
     }
-    add_bytes(key, found);
+    add_bytes(key, found, source_bytes);
     if let Some(standings) = &joint.tournament {
         add_learning(key, standings);
     }
@@ -193,28 +194,47 @@ fn weakest_class(errors: &Errors) -> Option<String> {
     ))
 }
 
-fn add_bytes(key: &mut KeyFacts, found: &Confirmation) {
+fn add_bytes(key: &mut KeyFacts, found: &Confirmation, source_bytes: Option<f64>) {
     let used = found.used();
     let reference = &found.reference;
-    let source = match reference.name {
-        Storage::Files(Files::Source | Files::SourceScaled) => "your files".into(),
-        _ => format!(
-            "your images as PNG files of {}×{} pixels",
-            reference.size.height, reference.size.width
-        ),
+    let is_source = matches!(
+        reference.name,
+        Storage::Files(Files::Source | Files::SourceScaled)
+    );
+    let png_files = format!(
+        "PNG files of {}×{} pixels",
+        reference.size.height, reference.size.width
+    );
+    let (source, bytes) = match source_bytes {
+        Some(bytes) => ("your files", bytes),
+        None if is_source => ("your files", reference.bytes),
+        None => (png_files.as_str(), reference.bytes),
     };
     if found.winner == Winner::Reference {
-        key.add("stored as", source);
-        return key.add("size", format!("{} an image", whole_bytes(used.bytes)));
+        key.add(
+            "stored as",
+            if is_source {
+                "your files, as they are"
+            } else {
+                &png_files
+            },
+        );
+        return key.add(
+            "size",
+            format!(
+                "{} an image",
+                whole_bytes(if is_source { bytes } else { used.bytes })
+            ),
+        );
     }
     key.add("stored as", described(used));
     key.add(
         "size",
         format!(
-            "{} an image: {} than {source} ({})",
+            "{} an image: {} than {source}, with {}",
             whole_bytes(used.bytes),
-            compared(used.bytes, reference.bytes, SIZE),
-            whole_bytes(reference.bytes)
+            compared(used.bytes, bytes, SIZE),
+            grouped(bytes.round() as u64)
         ),
     );
     let is_jpeg = |one: &Contender| one.name.input().codec().is_some_and(Codec::is_fast);

@@ -138,6 +138,11 @@ impl Shown {
                 ""
             };
             facts.push(("trained on", format!("{used} of {all} training images{advice}")));
+        } else if self.has_table {
+            facts.push((
+                "trained on",
+                format!("all {} training images", units::grouped(self.train_images.into())),
+            ));
         }
         facts.extend(self.speed_facts());
         facts.extend(
