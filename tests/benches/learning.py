@@ -60,6 +60,8 @@ def budgets(given: argparse.Namespace) -> None:
     def without_rivals(spec: str) -> str:
         """Rivals need twice the earlier search's seconds, and branches need half of the winner's epochs."""
         unrivalled = re.sub(r"\nseconds = .*", "\nseconds = 1e9", spec)
+        # It gets no larger pictures than before, and with twice the limit, a noisy timing cannot shrink them.
+        unrivalled = unrivalled.replace(f'"{given.share}x jpeg"', f'"{2 * given.share}x jpeg"')
         return re.sub(r"(\[search\.joint\][^\[]*?\nepochs = )\d+", r"\g<1>10000", unrivalled)
 
     for minutes in MINUTES:

@@ -149,6 +149,8 @@ fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
     found.epochs = joint.images_seen.div_ceil(draft.build.images.train.into()) as u32;
     found.train_images = draft.build.images.train;
     found.tuning_images = draft.build.images.train;
+    // A limit such as `0.25x jpeg` has followed the reference's new time, so the other entrants' times follow it too.
+    let drift = joint.time_us_max.map_or(1.0, |us| us / best.time_us_max);
     found.best_guess = None;
     found.winner = if is_reference_better {
         Winner::Reference
@@ -158,8 +160,16 @@ fn choose(found: &mut Confirmation, draft: &Draft, test: &FinalTest) {
         Winner::Format
     };
     let standings = found.joint.as_mut().and_then(|joint| joint.tournament.as_mut());
-    if let Some(winner) = standings.and_then(|standings| standings.entrants.first_mut()) {
-        winner.time_us = found.format.speed.time_us;
+    for (at, entrant) in standings
+        .into_iter()
+        .flat_map(|standings| &mut standings.entrants)
+        .enumerate()
+    {
+        entrant.time_us = if at == 0 {
+            found.format.speed.time_us
+        } else {
+            drift * entrant.time_us
+        };
     }
 }
 

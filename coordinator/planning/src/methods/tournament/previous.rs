@@ -56,11 +56,16 @@ impl TournamentPlanner<'_, '_> {
     }
 
     /// The same if no other net needs to compete. As with a raise, that takes twice the earlier budget, or images that it does not suit.
+    /// They also compete if the time limit has shrunk its pictures, because it has won on larger ones.
     pub(super) fn unrivalled_previous(&self) -> Option<usize> {
         let previous = self.tournament.previous.as_ref()?;
         let at = self.previous()?;
         let errors = 1.0 - self.entrants[at].clean.accuracy?;
         let suits = errors <= ERRORS_FACTOR * (1.0 - previous.accuracy) + ERRORS_ADDED;
-        (suits && self.purse.granted() < NEW_DIVISION_FACTOR * previous.seconds).then_some(at)
+        let build = self.draft.build;
+        let largest = self.timings.formats_for(build, &self.entrants[at].variant);
+        let keeps_pictures = largest.first() == Some(&self.entrants[at].format);
+        (suits && keeps_pictures && self.purse.granted() < NEW_DIVISION_FACTOR * previous.seconds)
+            .then_some(at)
     }
 }

@@ -154,7 +154,7 @@ fn a_teacher_that_fails_costs_no_answer() {
 }
 
 #[test]
-fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_suit_the_images() {
+fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_suit_the_images_or_the_limit() {
     let weights = WeightsFacts {
         digest: Digest::of(b"winner"),
         bytes: 1,
@@ -163,15 +163,27 @@ fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_su
         classes: 9,
         representation: Representation::Picture(Normalisation::default()),
     };
-    // Its new head gets about 0.73.
-    for (seconds, accuracy, has_rivals) in [(600.0, 0.85, false), (100.0, 0.85, true), (600.0, 0.99, true)] {
+    // Its new head gets about 0.73. On 224 pixels, it is a ResNet that misses the limit.
+    for (seconds, accuracy, side, has_rivals) in [
+        (600.0, 0.85, 140, false),
+        (100.0, 0.85, 140, true),
+        (600.0, 0.99, 140, true),
+        (600.0, 0.5, 224, true),
+    ] {
         let mut run = Run::usual(300.0);
         run.change = never_diverging;
         let id = run.build.id();
         run.build.tournament.as_mut().unwrap().previous = Some(Previous {
             build: "earlier-12345678".into(),
-            weights: weights.clone(),
-            side: 140,
+            weights: WeightsFacts {
+                net: if side == 224 {
+                    WholeNet::Resnet18.cut_at(Some(16))
+                } else {
+                    weights.net.clone()
+                },
+                ..weights.clone()
+            },
+            side,
             keeps_statistics: false,
             accuracy,
             seconds,
@@ -188,7 +200,7 @@ fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_su
         assert_eq!(
             standings.entrants.len() > 1,
             has_rivals,
-            "{seconds} s, {accuracy}"
+            "{seconds} s, {accuracy}, {side} pixels"
         );
         if !has_rivals {
             let winner = &standings.entrants[0];
