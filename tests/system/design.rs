@@ -332,7 +332,7 @@ fn two_budgets_give_a_package_with_the_printed_accuracy() {
     }
     assert_eq!(found["rival"]["name"], "jpeg444-95");
     assert!(text(&answer["lead"], "headline").contains("2 pairs of a net and a format"));
-    assert!(ask(&["explore"]).ok().stdout.contains("were trained equally"));
+    assert!(ask(&["explain"]).ok().stdout.contains("were trained equally"));
     let used = &found[text(found, "use")];
     let package = &ask(&["deploy", "cloth", "--json"]).json()["package"];
     assert_eq!(

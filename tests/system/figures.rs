@@ -38,7 +38,8 @@ fn the_readme_has_the_figures_of_the_results() {
         let [section, row, column] = line.split(" | ").collect::<Vec<_>>().try_into().unwrap();
         let (page, _) = link.split_once(".md").unwrap();
         let results = Results::read(&root().join(format!("docs/benchmarks/results/{page}.json"))).unwrap();
-        let cell = results.0[section].tables[0].cell(row, column).expect(line);
+        let mut tables = results.0[section].tables.iter();
+        let cell = tables.find_map(|table| table.cell(row, column)).expect(line);
         assert_eq!(text.split([' ', '×']).next(), cell.split(' ').next(), "{line}");
     }
 }

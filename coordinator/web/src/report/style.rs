@@ -143,6 +143,7 @@ const CHART_RULES: &str = "
 .scenes.seen figure{flex:0 1 224px;min-width:0;margin:0 0 10px;font-size:.85rem;overflow-wrap:anywhere}
 .scenes.seen{flex-wrap:nowrap}
 p.quiet+.wrap{margin-top:12px}
+p.quiet+.wrap td.l{min-width:12em}
 .facts{display:grid;grid-template-columns:auto minmax(0,1fr);gap:4px 18px;margin:0}
 .facts dt{grid-column:1;color:var(--quiet)}
 .facts dd{grid-column:2;margin:0;overflow-wrap:anywhere}
