@@ -332,7 +332,12 @@ fn two_budgets_give_a_package_with_the_printed_accuracy() {
     }
     assert_eq!(found["rival"]["name"], "jpeg444-95");
     assert!(text(&answer["lead"], "headline").contains("2 pairs of a net and a format"));
-    assert!(ask(&["explain"]).ok().stdout.contains("were trained equally"));
+    assert!(
+        ask(&["explain", "cloth"])
+            .ok()
+            .stdout
+            .contains("were trained equally")
+    );
     let used = &found[text(found, "use")];
     let package = &ask(&["deploy", "cloth", "--json"]).json()["package"];
     assert_eq!(
@@ -388,7 +393,7 @@ fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks()
         "It is proved to lose at most",
         "in 16 groups",
         "more likely confirm than refute",
-        "have had 2 looks",
+        "used in 2 tests",
         "AVIF was not compared",
     ] {
         assert!(printed.contains(words), "{words}: {printed}");

@@ -11,7 +11,8 @@ import { html } from './vendor.js';
 export function Winner({ id, build }) {
   const place = `builds/${encodeURIComponent(id)}`;
   const { value, problem } = useLive(`${place}/charts/answer?results=${build.tasks_done}`, 0);
+  const sections = /** @type {{ html: string } | null} */ (value);
   return html`<${Trouble} problem=${problem} />
-    <div class="plot winner" dangerouslySetInnerHTML=${{ __html: value?.html ?? '' }}></div>
+    <div class="plot winner" dangerouslySetInnerHTML=${{ __html: sections?.html ?? '' }}></div>
     <p class="quiet"><a href=${`api/${place}/report`} target="_blank" rel="noopener">Full report</a></p>`;
 }

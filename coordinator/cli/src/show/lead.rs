@@ -83,7 +83,7 @@ fn commands(text: &str) -> String {
             .chain([line.len()]);
         filled(
             ends.map(|end| &line[std::mem::replace(&mut start, end + 1)..end]),
-            FACT_COLUMNS,
+            FACT_COLUMNS - 6,
         )
         .join(" \\\n    ")
     };
