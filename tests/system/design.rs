@@ -129,14 +129,13 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         .env_remove("XDG_DATA_HOME");
     let deploy = format!("  imgcalc deploy {}\n", text(&calm, "build"));
     let shorter = programs::run(&mut at_home).ok().stdout;
-    assert!(shorter.ends_with(&deploy), "{shorter}");
+    assert!(shorter.contains(&deploy), "{shorter}");
 
-    // The next two commands work as they are printed, and the spec gives the same build.
-    for line in printed.replace("\\\n", "").lines().rev().take(2) {
+    // The next three commands work as they are printed, and the spec gives the same build.
+    for line in printed.replace("\\\n", "").lines().rev().take(3) {
         let mut shell = sandbox.marked(std::process::Command::new("sh"), &["-c"]);
-        let line = line
-            .trim()
-            .replacen("imgcalc", &programs::program("imgcalc").display().to_string(), 1);
+        let (_, arguments) = line.split_once("  imgcalc ").unwrap();
+        let line = format!("{} {arguments}", programs::program("imgcalc").display());
         programs::run(shell.arg(line)).ok();
     }
     assert_eq!(
