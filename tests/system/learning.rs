@@ -171,7 +171,7 @@ fn a_search_with_a_teacher_branches_and_the_chain_survives_kills_on_an_object_st
     assert_eq!(standings["teacher"]["test_images"], 20);
     assert_eq!(
         standings["unlabelled"],
-        json!({"available": 60, "used": 60, "are_labels_rejected": false})
+        json!({"available": 60, "used": 60, "labelled": 60, "are_labels_rejected": false})
     );
     assert!(
         list(&standings["entrants"])

@@ -202,8 +202,6 @@ pub fn at_most(lose: f64, is_labelled: bool, measure: &str) -> String {
 fn compared(own: f64, other: f64, [less, more]: [&str; 2]) -> String {
     if !(own / other + other / own).is_finite() {
         format!("not measurably {less}")
-    } else if own.max(other) < 1.05 * own.min(other) {
-        format!("hardly {}", if own <= other { less } else { more })
     } else if own <= other {
         format!("{:.1}× {less}", other / own)
     } else {

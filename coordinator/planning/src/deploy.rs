@@ -9,11 +9,12 @@ pub use choice::{as_deployed, best_within, finalist_within};
 
 use crate::build::{Amendment, Build};
 use crate::confirm::result::Confirmation;
+use crate::net_errors::test_of;
 use crate::performance::is_better_than_guessing;
 use crate::plan::{Plan, Results, plan};
 use imgcalc_shared::dataset::{ObjectRef, Splits};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Answers, Files, Outcome, Storage, Task, TaskId};
+use imgcalc_shared::task::{Answers, Files, Storage, Task, TaskId};
 use imgcalc_shared::training::Net;
 use std::time::Duration;
 
@@ -176,16 +177,9 @@ pub fn can_serve(build: &Build, files: Files) -> bool {
 /// What the net of this training got right on the unseen images of the confirmation.
 fn confirmed_answers(build: &Build, results: &impl Results, training: TaskId) -> Option<Answers> {
     let images = build.confirmation()?.images;
-    plan(build, results).tasks.iter().find_map(|planned| {
-        match (&planned.task, results.outcome(&planned.id)?) {
-            (Task::Evaluate(task), Outcome::Evaluate(evaluated))
-                if (task.weights, task.images) == (training, images) =>
-            {
-                Some(evaluated.answers.clone())
-            }
-            _ => None,
-        }
-    })
+    let plan = plan(build, results);
+    let (_, evaluated) = test_of(&plan, results, training, |tested| tested == images)?;
+    Some(evaluated.answers.clone())
 }
 
 #[cfg(test)]

@@ -44,24 +44,30 @@ pub struct Confusion {
     pub images: u32,
 }
 
+/// The latest finished test of a training's net on images that are wanted.
+pub fn test_of<'a>(
+    plan: &Plan,
+    results: &'a impl Results,
+    training: TaskId,
+    is_wanted: impl Fn(Subset) -> bool,
+) -> Option<(Subset, &'a Evaluated)> {
+    let mut latest_first = plan.tasks.iter().rev();
+    latest_first.find_map(|planned| match (&planned.task, results.outcome(&planned.id)?) {
+        (Task::Evaluate(task), Outcome::Evaluate(evaluated))
+            if task.weights == training && is_wanted(task.images) =>
+        {
+            Some((task.images, evaluated))
+        }
+        _ => None,
+    })
+}
+
 impl Errors {
     /// `None` unless the build has trained the net that `found` recommends.
     pub fn of(build: &Build, plan: &Plan, results: &impl Results, found: &Confirmation) -> Option<Errors> {
-        let test_of = |training: TaskId| {
-            plan.tasks
-                .iter()
-                .rev()
-                .find_map(|planned| match (&planned.task, results.outcome(&planned.id)?) {
-                    (Task::Evaluate(task), Outcome::Evaluate(evaluated))
-                        if task.weights == training && task.images.total() == found.images =>
-                    {
-                        Some((task.images, evaluated))
-                    }
-                    _ => None,
-                })
-        };
-        let (images, own) = test_of(found.used().task)?;
-        let (_, reference) = test_of(found.reference.task)?;
+        let is_final = |images: Subset| images.total() == found.images;
+        let (images, own) = test_of(plan, results, found.used().task, is_final)?;
+        let (_, reference) = test_of(plan, results, found.reference.task, is_final)?;
         Errors::new(images, own, reference, build.confirmation()?.measure)
     }
 

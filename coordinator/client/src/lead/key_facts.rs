@@ -4,7 +4,7 @@ mod faster;
 mod model;
 mod search;
 
-use super::Summary;
+use super::{SIZE, Summary, compared};
 use crate::names::unnamed;
 use crate::progress::Cost;
 use crate::units::{self, grouped};
@@ -15,6 +15,15 @@ use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
 
 pub use search::best_in_a_line;
+
+/// How `own` bytes compare with `other` ones. A factor that would be printed as 1.0 says nothing.
+fn compared_size(own: f64, other: f64) -> String {
+    if own.max(other) < 1.05 * own.min(other) {
+        format!("hardly {}", SIZE[usize::from(own > other)])
+    } else {
+        compared(own, other, SIZE)
+    }
+}
 
 /// Plain text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

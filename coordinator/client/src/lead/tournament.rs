@@ -126,8 +126,11 @@ fn add_learning(lead: &mut Summary, standings: &Standings) {
         Some(UnlabelledUse { are_labels_rejected: true, .. }) => lead.warnings.push(
             "No unlabelled image was used, because the teacher's labels were clearly worse than the winner's own answers.".into(),
         ),
+        Some(UnlabelledUse { used: 0, labelled: 0, .. }) => lead.warnings.push(
+            "No unlabelled image was used, because the search ended before it had labelled any. A larger --budget continues.".into(),
+        ),
         Some(UnlabelledUse { used: 0, .. }) => lead.warnings.push(
-            "No unlabelled image was used: the budget did not pay for it, or that training did not help. A larger --budget continues.".into(),
+            "No unlabelled image was used, because no training with them has beaten the net without them. A larger --budget continues.".into(),
         ),
         Some(UnlabelledUse { available, used, .. }) => {
             let labeller = match teacher.filter(|teacher| teacher.is_learned_from) {

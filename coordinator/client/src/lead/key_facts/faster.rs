@@ -1,8 +1,8 @@
 //! The key facts of a search for a faster model.
 
-use super::KeyFacts;
+use super::{KeyFacts, compared_size};
 use crate::lead::faster::{at_most, at_once, measured, repaid_after, tested};
-use crate::lead::{SIZE, Summary, classes, compared};
+use crate::lead::{Summary, classes};
 use crate::units::{self, percent};
 use imgcalc_planning::methods::students::Speedup;
 
@@ -57,7 +57,7 @@ pub(super) fn add(key: &mut KeyFacts, found: &Speedup, summary: &Summary) {
     let files = match &best.converted {
         Some(converted) if best.pays_to_convert() => format!(
             "converted ones are {}, and make it {:.1}× as fast within the same limits",
-            compared(converted.bytes, found.source_bytes, SIZE),
+            compared_size(converted.bytes, found.source_bytes),
             converted.speedup
         ),
         Some(_) | None => "keep them; converting was not shown to pay".into(),

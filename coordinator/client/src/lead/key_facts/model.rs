@@ -1,9 +1,9 @@
 //! The key facts of a search for the smallest images that suit a model.
 
-use super::{KeyFacts, whole_bytes};
+use super::{KeyFacts, compared_size, whole_bytes};
 use crate::lead::confirmed::decision_word;
 use crate::lead::headline::{basis, described, headline, loss};
-use crate::lead::{SIZE, about_savings, classes, compared};
+use crate::lead::{about_savings, classes};
 use crate::units;
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
 use imgcalc_planning::methods::model::ModelFindings;
@@ -30,7 +30,7 @@ pub(super) fn add(key: &mut KeyFacts, found: &Confirmation, model: &ModelFinding
         format!(
             "{} an image: {} than your files ({})",
             whole_bytes(used.bytes),
-            compared(used.bytes, reference.bytes, SIZE),
+            compared_size(used.bytes, reference.bytes),
             whole_bytes(reference.bytes)
         ),
     );

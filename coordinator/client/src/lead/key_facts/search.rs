@@ -1,8 +1,8 @@
 //! The key facts of a search for a format and a net within a time.
 
-use super::{KeyFacts, whole_bytes};
+use super::{KeyFacts, compared_size, whole_bytes};
 use crate::lead::headline::{described, in_groups};
-use crate::lead::{SIZE, compared, speedup, tournament};
+use crate::lead::{speedup, tournament};
 use crate::units::{self, grouped, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
@@ -233,7 +233,7 @@ fn add_bytes(key: &mut KeyFacts, found: &Confirmation, source_bytes: Option<f64>
         format!(
             "{} an image: {} than {source}, with {}",
             whole_bytes(used.bytes),
-            compared(used.bytes, bytes, SIZE),
+            compared_size(used.bytes, bytes),
             grouped(bytes.round() as u64)
         ),
     );

@@ -55,6 +55,9 @@ pub struct UnlabelledUse {
     /// The images that were imported, and those that the best net has been trained on.
     pub available: u32,
     pub used: u32,
+    /// Those that have been given a label to train on.
+    #[serde(default)]
+    pub labelled: u32,
     /// Whether their labels were dropped, because the validation images showed them to be clearly worse than the winner's own answers.
     pub are_labels_rejected: bool,
 }

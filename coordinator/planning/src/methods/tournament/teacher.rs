@@ -362,6 +362,7 @@ impl TournamentPlanner<'_, '_> {
         Some(UnlabelledUse {
             available: self.tournament.unlabelled?.images,
             used: used.map(|unlabelled| unlabelled.images).max().unwrap_or(0),
+            labelled: self.taught_images(),
             are_labels_rejected: self.are_labels_rejected,
         })
     }
