@@ -18,6 +18,18 @@ const CLASSES: [&str; 3] = [
     "blue\u{202e}\u{1b}[31m",
 ];
 const TEST_IMAGES: usize = 60;
+/// The epochs end the trainings long before the budget does.
+const FIND: [&str; 9] = [
+    "find",
+    "photos",
+    "--time=0.9x jpeg",
+    "--budget=50h",
+    r#"--net={"name": "plain", "width": 8}"#,
+    "--size=16",
+    "--epochs=4",
+    "--workers=1",
+    "--shelf=none",
+];
 
 /// Four test images of the first class have the colour of the second, and one of the third has that of the first.
 fn write_images(sandbox: &Sandbox) {
@@ -150,6 +162,8 @@ fn another_net_is_tested_as_it_is_deployed(sandbox: &Sandbox, found: &Value) {
         let refusal = sandbox.imgcalc(&["deploy", "photos", number]).refused();
         assert!(refusal.contains("has no trained net"), "{refusal}");
     }
+    let named = sandbox.imgcalc(&["deploy", "photos", "--net=resnet18"]).stderr;
+    assert!(named.contains("give the number"), "{named}");
 }
 
 async fn the_questions_are_answered_in_order(browser: &Browser) -> anyhow::Result<()> {
@@ -194,19 +208,7 @@ mod extended {
     async fn the_answer_can_be_read_and_the_net_can_leave() -> anyhow::Result<()> {
         let sandbox = Sandbox::without_avif().with_recorded_times(&[]);
         write_images(&sandbox);
-        // The epochs end the trainings long before the budget does.
-        let find = [
-            "find",
-            "photos",
-            "--time=0.9x jpeg",
-            "--budget=50h",
-            r#"--net={"name": "plain", "width": 8}"#,
-            "--size=16",
-            "--epochs=4",
-            "--workers=1",
-            "--shelf=none",
-        ];
-        let answer = sandbox.imgcalc(&find).ok().stdout;
+        let answer = sandbox.imgcalc(&FIND).ok().stdout;
         assert!(
             answer.starts_with("net ") && answer.lines().count() <= 20,
             "{answer}"
@@ -220,7 +222,7 @@ mod extended {
         ] {
             assert!(answer.contains(words), "{answer}");
         }
-        let found = sandbox.imgcalc(&[&find[..], &["--json"]].concat()).json();
+        let found = sandbox.imgcalc(&[&FIND[..], &["--json"]].concat()).json();
         let explained = sandbox.imgcalc(&["explain", "photos"]).ok().stdout;
         for warning in list(&found["lead"]["warnings"]) {
             assert!(
@@ -235,7 +237,13 @@ mod extended {
         the_net_leaves_with_the_answers_of_the_package(&sandbox, &rows);
         another_net_is_tested_as_it_is_deployed(&sandbox, &found);
 
-        sandbox.imgcalc(&["report", "photos", "--out=report.html"]).ok();
+        std::fs::write(sandbox.path("report.html"), "no report")?;
+        for _ in 0..2 {
+            sandbox.imgcalc(&["report", "photos", "--out=report.html"]).ok();
+        }
+        let mut kept = std::fs::read_dir(sandbox.path("replaced"))?;
+        assert_eq!(std::fs::read(kept.next().unwrap()?.path())?, b"no report");
+        assert!(kept.next().is_none());
         let browser = Browser::start(&sandbox).await?;
         browser
             .goto(format!("file://{}", sandbox.path("report.html").display()))
@@ -252,5 +260,23 @@ mod extended {
         let console = browser.get_log("browser").await?;
         assert!(console.is_empty(), "{console:?}");
         Ok(())
+    }
+
+    #[test]
+    fn the_answer_names_classes_that_lack_training_or_test_images() {
+        let sandbox = Sandbox::without_avif().with_recorded_times(&[]);
+        write_images(&sandbox);
+        let [tested, renamed] =
+            [CLASSES[1], "unknown"].map(|class| sandbox.path(&format!("photos/test/{class}")));
+        std::fs::rename(tested, renamed).unwrap();
+        let found = sandbox.imgcalc(&FIND).ok();
+        let printed = [found.stdout, found.stderr].concat();
+        for words in [
+            "classes without training images: unknown. The net cannot have learned them.",
+            "The accuracy says nothing about them.",
+        ] {
+            let unwrapped = Vec::from_iter(printed.split_whitespace()).join(" ");
+            assert!(unwrapped.contains(words), "{printed}");
+        }
     }
 }

@@ -68,6 +68,15 @@ pub fn find<'a>(builds: &'a [ListedBuild], text: Option<&str>) -> anyhow::Result
         [] if builds.is_empty() => {
             bail!("there is no build {text:?}: there are no builds yet; start one with `imgcalc find`")
         }
+        [] if let Some(build) = builds
+            .iter()
+            .rfind(|build| build.id.name() == name_for_folder(text)) =>
+        {
+            bail!(
+                "there is no build {text:?}; the search of such a folder is called {}",
+                build.id.name()
+            )
+        }
         [] => bail!("there is no build {text:?}; there are: {}", list(builds)),
         _ => bail!("{text:?} matches several builds: {}", list(matching)),
     }
@@ -98,6 +107,13 @@ fn list<'a>(builds: impl IntoIterator<Item = &'a ListedBuild>) -> String {
     Vec::from_iter(builds.into_iter().map(describe)).join(", ")
 }
 
+/// What a search is called after the folder with its images. It may be no valid name.
+pub fn name_for_folder(folder: &str) -> String {
+    let words = folder.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+    words.join("-").chars().take(40).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,6 +134,15 @@ mod tests {
             is_faster: false,
             is_unfinished: true,
         })
+    }
+
+    #[test]
+    fn a_folder_leads_to_the_name_of_its_search() {
+        let error = find(&builds(), Some("./photos/")).unwrap_err().to_string();
+        assert!(
+            error.ends_with("the search of such a folder is called photos"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -123,7 +123,13 @@ impl NetErrors {
             return format!("The average precision of each class, on {images} {kind} images.");
         }
         let wrong = grouped(self.wrong_images.len() as u64);
-        format!("The net gets {wrong} of {images} {kind} images wrong.")
+        let weighted = match self.measure.as_str() {
+            "balanced accuracy" => {
+                " Its balanced accuracy is the mean over the classes, however many images each has."
+            }
+            _ => "",
+        };
+        format!("The net gets {wrong} of {images} {kind} images wrong.{weighted}")
     }
 
     fn is_of_detector(&self) -> bool {

@@ -2,6 +2,8 @@
 //! weights.
 
 use crate::lead::reading::literal;
+use imgcalc_shared::fit::Geometry;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::net::{self, Activation, Layer, Window};
 use imgcalc_shared::package::Package;
 use imgcalc_shared::training::{Net, Representation};
@@ -15,6 +17,19 @@ const HELPERS: &str = r#"    def add(self, name: str, layer: nn.Module) -> None:
             module = module.get_submodule(parent)
         module.add_module(last, layer)
 "#;
+
+/// How the images of its training were brought to the net's size.
+fn resizing(package: &Package) -> String {
+    match package.fit.geometry() {
+        Geometry::Stretch => "Stretch each image to this size.".into(),
+        Geometry::Crop => "Crop the middle of each image to this size, as PIL.ImageOps.fit does.".into(),
+        Geometry::Pad => "Pad each image to this size with black, as PIL.ImageOps.pad does.".into(),
+        Geometry::Inset(Size { height, width }) => format!(
+            "Resize each image to a height of {height} and a width of {width}, and centre it on black of this size."
+        ),
+        Geometry::Model(resize) => format!("Bring each image to this size by the rule {resize}."),
+    }
+}
 
 /// `package` is that of the trained net. Fails with the reason if the net is not a built-in classifier.
 pub fn of(package: &Package, net: &Net, representation: &Representation) -> Result<String, String> {
@@ -72,6 +87,7 @@ pub fn of(package: &Package, net: &Net, representation: &Representation) -> Resu
             return Err("it reads each frequency as a channel".into());
         }
     };
+    let resizing = resizing(package);
     let classes: String = package
         .classes
         .iter()
@@ -85,6 +101,7 @@ from safetensors.torch import load_file
 from torch import nn
 from torch.nn import functional
 
+# {resizing}
 CHANNELS = {channels}
 HEIGHT = {height}
 WIDTH = {width}

@@ -278,7 +278,7 @@ pub(crate) fn doubt(answer: &Answer) -> Option<String> {
     let (doubtful, all) = answer.doubtful();
     (doubtful > 0).then(|| {
         format!(
-            "in tables, a `?` marks {doubtful} of {all} inference times as doubtful: other work was running when they were measured, so they may \
+            "{doubtful} of {all} inference times are doubtful, and have a `?` in tables of formats: other work was running when they were measured, so they may \
              be too long; on a quiet machine, `imgcalc profile measure {}` measures them again",
             answer.build
         )

@@ -84,7 +84,7 @@ impl Observer for Display {
         }
         self.bar.set_length(all);
         self.bar.set_position(done);
-        if self.bar.is_hidden() && self.last_line.get().elapsed() >= LINE_EVERY {
+        if self.bar.is_hidden() && done > 0 && self.last_line.get().elapsed() >= LINE_EVERY {
             self.last_line.set(Instant::now());
             let left = units::time_left(self.bar.eta().as_secs_f64());
             note!(

@@ -7,6 +7,8 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::local_files;
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// Writes the report of a build that has ended, to the data directory or else the current folder, unless a path is given.
@@ -25,8 +27,24 @@ pub(crate) fn save(
     Ok(path)
 }
 
+/// It replaces an earlier report, but keeps a copy of any other file.
+pub(crate) fn write_page(path: &Path, html: &str) -> anyhow::Result<()> {
+    const START: &[u8; 15] = b"<!doctype html>";
+    let mut start = [0; START.len()];
+    let is_page = path.is_file()
+        && File::open(path)
+            .and_then(|mut file| file.read_exact(&mut start))
+            .is_ok()
+        && start.eq_ignore_ascii_case(START);
+    if is_page {
+        local_files::write(path, html.as_bytes())
+    } else {
+        local_files::write_keeping(path, html.as_bytes())
+    }
+}
+
 pub(crate) fn write(view: &BuildView, plan: &Plan, answer: &Answer, path: &Path) -> anyhow::Result<()> {
-    local_files::write(path, imgcalc_web::report(view, plan, answer).as_bytes())?;
+    write_page(path, &imgcalc_web::report(view, plan, answer))?;
     if view.build.model.is_none() || !path.is_file() || local_files::is_stdout(path) {
         return Ok(());
     }

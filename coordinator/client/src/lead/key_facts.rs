@@ -13,6 +13,8 @@ use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
+use imgcalc_program::printable;
+use imgcalc_shared::dataset::Manifest;
 
 pub use search::best_in_a_line;
 
@@ -41,18 +43,16 @@ impl KeyFacts {
         KeyFacts::new(view, plan, answer, None)
     }
 
-    /// The same with the size of the source's files, if the base can be read. It blocks.
+    /// The same with what the import has found, if the base can be read. It blocks.
     pub fn with_source(view: &BuildView, plan: &Plan, answer: &Answer) -> Option<KeyFacts> {
         let is_needed = answer
             .confirmation
             .as_ref()
             .is_some_and(|found| found.is_within_time());
-        KeyFacts::new(
-            view,
-            plan,
-            answer,
-            is_needed.then(|| source_bytes(&view.build)).flatten(),
-        )
+        let manifest = is_needed.then(|| manifest(&view.build)).flatten();
+        let mut own = KeyFacts::new(view, plan, answer, manifest.as_ref().and_then(source_bytes))?;
+        own.warnings.extend(manifest.iter().flat_map(about_classes));
+        Some(own)
     }
 
     fn new(view: &BuildView, plan: &Plan, answer: &Answer, source_bytes: Option<f64>) -> Option<KeyFacts> {
@@ -116,10 +116,25 @@ impl KeyFacts {
     }
 }
 
+fn manifest(build: &Build) -> Option<Manifest> {
+    dataset::load_manifest(&Base::open_existing(&build.base).ok()?, &build.dataset).ok()
+}
+
 /// The mean size of the files that were imported.
-fn source_bytes(build: &Build) -> Option<f64> {
-    let manifest = dataset::load_manifest(&Base::open_existing(&build.base).ok()?, &build.dataset).ok()?;
+fn source_bytes(manifest: &Manifest) -> Option<f64> {
     (manifest.source_bytes > 0).then(|| manifest.source_bytes as f64 / f64::from(manifest.splits.total()))
+}
+
+/// The notes of the import that the accuracy depends on.
+fn about_classes(manifest: &Manifest) -> impl Iterator<Item = String> {
+    manifest.notes.iter().filter_map(|note| {
+        let effect = match note.what.as_str() {
+            "classes without training images" => "The net cannot have learned them.",
+            "classes without test images" => "The accuracy says nothing about them.",
+            _ => return None,
+        };
+        Some(format!("There are {}. {effect}", printable(note.to_string())))
+    })
 }
 
 fn whole_bytes(bytes: f64) -> String {

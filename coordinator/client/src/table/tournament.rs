@@ -55,14 +55,15 @@ pub fn entrants(standings: &Standings) -> Table {
 
 /// The same for a user who only wants to choose among the nets.
 pub fn deployable(standings: &Standings) -> Table {
-    let mut table = entrants(standings).without(&["training", "frozen", "after each rung", "seconds"]);
+    let mut table = entrants(standings).without(&["frozen", "after each rung", "seconds"]);
     table.rows.retain(|row| !row[0].is_empty());
     table
 }
 
 /// What a reader of that table must know.
 pub const ABOUT_ENTRANTS: &str = "These accuracies are on the validation images. Net 1 is the winner, and its figure may be from before its last \
-                                  training. The others were trained less, and their times are estimates.";
+                                  training. The others were trained less, and their times are estimates. A gentle training changes a \
+                                  pretrained net less than a thorough one.";
 
 /// A row for each link: formats and then files, the largest first.
 pub fn chain(standings: &Standings) -> Table {

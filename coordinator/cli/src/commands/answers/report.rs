@@ -1,7 +1,7 @@
 //! `imgcalc report`: writes the answer of a build, or a look at a table of answers, to one HTML file.
 
 use crate::show::output;
-use crate::show::report::write;
+use crate::show::report::{write, write_page};
 use anyhow::ensure;
 use imgcalc_client::target::Target;
 use imgcalc_data::{Base, local_files};
@@ -33,7 +33,7 @@ pub(crate) async fn run(
             "--out is the table itself; give a name that ends in .html"
         );
         let html = block_in_place(|| imgcalc_web::table_report(&name, &place, &base))?;
-        local_files::write(&path, html.as_bytes())?;
+        write_page(&path, &html)?;
         path
     } else {
         let view = target()?.view(arguments.build.as_deref()).await?;

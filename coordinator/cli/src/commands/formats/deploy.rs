@@ -41,7 +41,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     weights: Option<PathBuf>,
     /// After `imgcalc find --time`, test and deploy the net with this number in `imgcalc explore` instead of the winner.
-    #[arg(long, value_name = "N", conflicts_with_all = ["format", "files", "time", "space", "energy", "min_accuracy", "all_images", "incremental"])]
+    #[arg(long, value_name = "N", value_parser = parse_net, conflicts_with_all = ["format", "files", "time", "space", "energy", "min_accuracy", "all_images", "incremental"])]
     net: Option<usize>,
     /// Deploy this format [default: the confirmed one; with limits or without a confirmation, the most accurate
     /// one within the limits; with --min-accuracy, the fastest one].
@@ -98,6 +98,11 @@ enum PrecisionArg {
 enum InputTypeArg {
     Int16,
     Float32,
+}
+
+fn parse_net(text: &str) -> Result<usize, &'static str> {
+    text.parse()
+        .map_err(|_| "give the number that the net has in `imgcalc explore`, such as 2")
 }
 
 pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<()> {

@@ -138,7 +138,7 @@ pub(super) fn tested(
             "not timed; your files as they are must first be decoded and resized",
         ),
     }
-    add_bytes(key, found, source_bytes);
+    add_bytes(key, found, joint, source_bytes);
     if let Some(standings) = &joint.tournament {
         add_learning(key, standings);
     }
@@ -194,7 +194,7 @@ fn weakest_class(errors: &Errors) -> Option<String> {
     ))
 }
 
-fn add_bytes(key: &mut KeyFacts, found: &Confirmation, source_bytes: Option<f64>) {
+fn add_bytes(key: &mut KeyFacts, found: &Confirmation, joint: &JointFindings, source_bytes: Option<f64>) {
     let used = found.used();
     let reference = &found.reference;
     let is_source = matches!(
@@ -231,10 +231,10 @@ fn add_bytes(key: &mut KeyFacts, found: &Confirmation, source_bytes: Option<f64>
     key.add(
         "size",
         format!(
-            "{} an image: {} than {source}, with {}",
+            "{} an image: {} than {source} ({})",
             whole_bytes(used.bytes),
             compared_size(used.bytes, bytes),
-            grouped(bytes.round() as u64)
+            whole_bytes(bytes)
         ),
     );
     let is_jpeg = |one: &Contender| one.name.input().codec().is_some_and(Codec::is_fast);
@@ -244,10 +244,15 @@ fn add_bytes(key: &mut KeyFacts, found: &Confirmation, source_bytes: Option<f64>
             Storage::Files(_) if is_jpeg(other) => ("best JPEG", format!(": {}", described(other))),
             Storage::Files(_) => ("other files", format!(": {}", described(other))),
         };
+        let too_slow = if joint.admits(other.speed.time_us) {
+            String::new()
+        } else {
+            format!("; too slow, with {}", units::time(other.speed.time_us))
+        };
         key.add(
             label,
             format!(
-                "{} at {}{what}",
+                "{} at {}{what}{too_slow}",
                 whole_bytes(other.bytes),
                 percent(Some(other.accuracy))
             ),

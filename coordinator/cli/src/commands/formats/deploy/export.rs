@@ -72,7 +72,12 @@ impl Weights {
         let loading = self.module.iter().map(|module| {
             let name = module.file_stem().unwrap_or_default().to_string_lossy();
             let file = literal(&self.file.file_name().unwrap_or_default().to_string_lossy());
-            ("in PyTorch", format!("import {name}; net = {name}.load({file})"))
+            let is_elsewhere = module.parent().is_some_and(|folder| !folder.is_empty());
+            let place = if is_elsewhere { "  # in their folder" } else { "" };
+            (
+                "in PyTorch",
+                format!("import {name}; net = {name}.load({file}){place}"),
+            )
         });
         let module = self
             .module

@@ -1,6 +1,7 @@
 //! The names of the dataset and the build of `imgcalc find`.
 
 use anyhow::ensure;
+use imgcalc_client::listed::name_for_folder;
 use imgcalc_client::source::second_name;
 use imgcalc_client::target::Target;
 use imgcalc_program::note;
@@ -20,10 +21,7 @@ impl Args {
             .canonicalize()
             .unwrap_or(self.images.source.clone());
         let own = folder.file_name().unwrap_or_default().to_string_lossy();
-        let words = own
-            .split(|letter: char| !letter.is_ascii_alphanumeric())
-            .filter(|word| !word.is_empty());
-        let name: String = Vec::from_iter(words).join("-").chars().take(40).collect();
+        let name = name_for_folder(&own);
         Ok(if is_name(&name) { name } else { "images".into() })
     }
 
