@@ -100,7 +100,7 @@ impl TournamentPlanner<'_, '_> {
         )
     }
 
-    /// The best net with a validation accuracy from its own trainings. It may have taken the lead with another net's.
+    /// The best net with a validation accuracy from its own trainings. As the best net so far, it may keep another net's.
     fn best_as_measured(&self) -> Option<(&Training, f64)> {
         let (best, accuracy) = self.best()?;
         let (winner, _) = self.winner()?;
@@ -112,7 +112,7 @@ impl TournamentPlanner<'_, '_> {
 
     fn best_so_far(&self) -> Option<BestSoFar> {
         let build = self.draft.build;
-        let (best, accuracy) = self.best_as_measured()?;
+        let (best, accuracy) = self.best()?;
         let format = best.task.input.stored_format()?;
         let (winner, _) = self.winner()?;
         let trained = self.draft.results.trained(&winner.id)?;

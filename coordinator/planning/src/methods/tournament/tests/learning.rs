@@ -237,7 +237,7 @@ fn the_best_guess_is_the_large_net_even_if_the_budget_made_another_one_the_first
 }
 
 #[test]
-fn a_winner_does_not_show_the_accuracy_of_the_net_that_it_has_replaced() {
+fn the_standings_give_a_winner_its_own_accuracy_and_not_that_of_the_net_before_it() {
     let mut run = Run::usual(120.0);
     run.build.images.validation = 15;
     run.change = |task, mut outcome| {
@@ -248,12 +248,8 @@ fn a_winner_does_not_show_the_accuracy_of_the_net_that_it_has_replaced() {
         Some(outcome)
     };
     let plan = run.finish();
-    let best = plan.findings.best_so_far.as_ref().unwrap();
-    assert_eq!(
-        (&best.net, best.accuracy),
-        (&WholeNet::Mobilenetv3Large100.net(), 0.75)
-    );
     let first = &plan.findings.standings().unwrap().entrants[0];
+    assert_eq!(first.net, WholeNet::Mobilenetv3Large100.net());
     assert_eq!(first.deployable.unwrap().accuracy, 0.75);
 }
 
