@@ -8,7 +8,6 @@ use super::pool::{Slot, filling};
 use super::recipe::Style;
 use super::rounds::Halt;
 use super::variant::Origin;
-use imgcalc_shared::training::WholeNet;
 
 /// The share of the budget that is kept for the winner's last rung, for its training after that, and for its chain.
 pub(super) const WINNER_SHARE: f64 = 0.66;
@@ -220,12 +219,10 @@ impl TournamentPlanner<'_, '_> {
         let is_first_field = self.is_first_field();
         let promise = |at: usize| {
             let entrant = &self.entrants[at];
-            let Some(head) = entrant.head_accuracy.filter(|_| is_first_field) else {
-                return merit(entrant);
-            };
-            // MobileNetV3-Large gains more from fine-tuning than its head suggests, so it wins where the heads are as good as tied.
-            let is_large = entrant.variant.net == WholeNet::Mobilenetv3Large100.net();
-            head + f64::from(is_large) * standard_error(head, self.validation_images)
+            entrant
+                .head_accuracy
+                .filter(|_| is_first_field)
+                .unwrap_or_else(|| merit(entrant))
         };
         field.sort_by(|&a, &b| promise(b).total_cmp(&promise(a)));
         let of_kind = |is_of_kind: &dyn Fn(&Entrant) -> bool| {

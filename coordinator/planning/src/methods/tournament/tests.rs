@@ -212,30 +212,6 @@ fn the_first_answer_is_ranked_by_a_head_with_as_many_images_as_the_others() {
 }
 
 #[test]
-fn the_large_net_enters_the_rungs_first_unless_its_head_is_clearly_worse() {
-    let large = WholeNet::Mobilenetv3Large100.net();
-    let is_trained = |change: fn(&Task, Outcome) -> Option<Outcome>| {
-        let mut run = Run::usual(300.0);
-        run.change = change;
-        let plan = run.finish();
-        let entrants = &plan.findings.standings().unwrap().entrants;
-        entrants.iter().any(|own| own.net == large && own.images_seen > 0)
-    };
-    fn with_head(task: &Task, outcome: Outcome, of_large: f64) -> Option<Outcome> {
-        let mut outcome = never_diverging(task, outcome)?;
-        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome)
-            && task.hyper.tuning == Some(Tuning::Head)
-        {
-            let is_large = task.net == WholeNet::Mobilenetv3Large100.net();
-            trained.accuracy = if is_large { of_large } else { 0.75 };
-        }
-        Some(outcome)
-    }
-    assert!(is_trained(|task, outcome| with_head(task, outcome, 0.745)));
-    assert!(!is_trained(|task, outcome| with_head(task, outcome, 0.65)));
-}
-
-#[test]
 fn the_answer_comes_early_and_the_winner_gets_most_of_the_budget() {
     for budget in [600.0, 3_000.0] {
         let mut run = Run::usual(budget);
