@@ -100,16 +100,6 @@ impl TournamentPlanner<'_, '_> {
         )
     }
 
-    /// The best net with a validation accuracy from its own trainings. As the best net so far, it may keep another net's.
-    fn best_as_measured(&self) -> Option<(&Training, f64)> {
-        let (best, accuracy) = self.best()?;
-        let (winner, _) = self.winner()?;
-        let lineage = std::iter::successors(Some(winner), |own| self.training(own.task.start.parent()?));
-        let clean = lineage.filter(|own| !own.has_seen_validation());
-        let measured = clean.map(|own| own.accuracy).reduce(f64::max);
-        Some((best, measured.map_or(accuracy, |own| own.min(accuracy))))
-    }
-
     fn best_so_far(&self) -> Option<BestSoFar> {
         let build = self.draft.build;
         let (best, accuracy) = self.best()?;
@@ -144,10 +134,7 @@ impl TournamentPlanner<'_, '_> {
     }
 
     fn deployable(&self, entrant: usize) -> Option<DeployableNet> {
-        if let Some((best, accuracy)) = self
-            .best_as_measured()
-            .filter(|(best, _)| best.entrant == entrant)
-        {
+        if let Some((best, accuracy)) = self.best().filter(|(best, _)| best.entrant == entrant) {
             return Some(DeployableNet {
                 task: best.id,
                 accuracy,

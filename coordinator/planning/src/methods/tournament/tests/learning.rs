@@ -237,23 +237,6 @@ fn the_best_guess_is_the_large_net_even_if_the_budget_made_another_one_the_first
 }
 
 #[test]
-fn the_standings_give_a_winner_its_own_accuracy_and_not_that_of_the_net_before_it() {
-    let mut run = Run::usual(120.0);
-    run.build.images.validation = 15;
-    run.change = |task, mut outcome| {
-        if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
-            let is_large = task.net == WholeNet::Mobilenetv3Large100.net();
-            trained.accuracy = if is_large { 0.75 } else { 0.8 };
-        }
-        Some(outcome)
-    };
-    let plan = run.finish();
-    let first = &plan.findings.standings().unwrap().entrants[0];
-    assert_eq!(first.net, WholeNet::Mobilenetv3Large100.net());
-    assert_eq!(first.deployable.unwrap().accuracy, 0.75);
-}
-
-#[test]
 fn a_training_without_its_last_piece_does_not_lose_by_one_of_twelve_images() {
     let mut run = with_unlabelled(600.0, |task, mut outcome| {
         if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut outcome) {
