@@ -36,8 +36,9 @@ pub mod plan;
 pub mod methods;
 mod released;
 
-pub mod deploy;
 pub mod net_errors;
+
+pub mod deploy;
 pub mod placement;
 
 pub mod job;
