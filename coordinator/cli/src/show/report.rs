@@ -27,7 +27,7 @@ pub(crate) fn save(
     Ok(path)
 }
 
-/// It replaces an earlier report, but keeps a copy of any other file.
+/// It replaces an HTML page, such as an earlier report, but keeps a copy of any other kind of file.
 pub(crate) fn write_page(path: &Path, html: &str) -> anyhow::Result<()> {
     const START: &[u8; 15] = b"<!doctype html>";
     let mut start = [0; START.len()];

@@ -62,8 +62,8 @@ pub fn deployable(standings: &Standings) -> Table {
 
 /// What a reader of that table must know.
 pub const ABOUT_ENTRANTS: &str = "These accuracies are on the validation images. Net 1 is the winner, and its figure may be from before its last \
-                                  training. The others were trained less, and their times are estimates. A gentle training changes a \
-                                  pretrained net less than a thorough one.";
+                                  training, or from the net that led before it. The others were trained less, and their times are \
+                                  estimates. A gentle training changes a pretrained net less than a thorough one.";
 
 /// A row for each link: formats and then files, the largest first.
 pub fn chain(standings: &Standings) -> Table {
