@@ -49,6 +49,8 @@ struct Bars {
     summary: ProgressBar,
     /// The best net so far, and the running attempts.
     lines: Vec<ProgressBar>,
+    /// The most of any view. A view leaves out what a lost attempt has read.
+    bytes_read: u64,
 }
 
 /// What is done and expected, also in words. A tournament plans only a few tasks ahead, so its budget shows how far it has come.
@@ -73,6 +75,7 @@ impl Watch {
                 all,
                 summary,
                 lines: Vec::new(),
+                bytes_read: 0,
             }
         });
         Watch {
@@ -153,7 +156,8 @@ impl Watch {
                 .into_iter()
                 .chain(view.running.iter().map(running_words)),
         );
-        let read = units::bytes(bytes_read(view) as f64);
+        bars.bytes_read = bars.bytes_read.max(bytes_read(view));
+        let read = units::bytes(bars.bytes_read as f64);
         bars.summary
             .set_message(format!("{}, {read} read{left}", stage_words(&plan)));
         while bars.lines.len() < lines.len() {
