@@ -237,12 +237,16 @@ mod extended {
         the_net_leaves_with_the_answers_of_the_package(&sandbox, &rows);
         another_net_is_tested_as_it_is_deployed(&sandbox, &found);
 
-        std::fs::write(sandbox.path("report.html"), "no report")?;
+        let own_page = format!(
+            "<!DOCTYPE html>\n<html lang=\"en\">\n{}",
+            "<p>mine</p>".repeat(20)
+        );
+        std::fs::write(sandbox.path("report.html"), &own_page)?;
         for _ in 0..2 {
             sandbox.imgcalc(&["report", "photos", "--out=report.html"]).ok();
         }
         let mut kept = std::fs::read_dir(sandbox.path("replaced"))?;
-        assert_eq!(std::fs::read(kept.next().unwrap()?.path())?, b"no report");
+        assert_eq!(std::fs::read_to_string(kept.next().unwrap()?.path())?, own_page);
         assert!(kept.next().is_none());
         let browser = Browser::start(&sandbox).await?;
         browser

@@ -3,5 +3,5 @@
 mod report;
 mod server;
 
-pub use report::{report, table_report};
+pub use report::{REPORT_START, report, table_report};
 pub use server::serve;

@@ -164,11 +164,14 @@ fn document(name: &str, body: &str) -> String {
     titled(&format!("{name}: image formats"), body)
 }
 
+/// The first bytes of every report, which tell it from other pages.
+pub const REPORT_START: &str = "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n\
+     <meta name=\"generator\" content=\"Image Calculator\"/>\n";
+
 fn titled(title: &str, body: &str) -> String {
     let title = escape(title);
     format!(
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n\
+        "{REPORT_START}<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n\
          <meta name=\"color-scheme\" content=\"light dark\"/>\n<title>{title}</title>\n\
          <style>{}</style>\n</head>\n<body>\n<main>\n{}</main>\n<p id=\"tip\" hidden=\"\"></p>\n\
          <script>{}</script>\n</body>\n</html>\n",

@@ -7,6 +7,7 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::local_files;
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
+use imgcalc_web::REPORT_START;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -27,16 +28,15 @@ pub(crate) fn save(
     Ok(path)
 }
 
-/// It replaces an HTML page, such as an earlier report, but keeps a copy of any other kind of file.
+/// It replaces an earlier report, but keeps a copy of any other file.
 pub(crate) fn write_page(path: &Path, html: &str) -> anyhow::Result<()> {
-    const START: &[u8; 15] = b"<!doctype html>";
-    let mut start = [0; START.len()];
-    let is_page = path.is_file()
+    let mut start = [0; REPORT_START.len()];
+    let is_report = path.is_file()
         && File::open(path)
             .and_then(|mut file| file.read_exact(&mut start))
             .is_ok()
-        && start.eq_ignore_ascii_case(START);
-    if is_page {
+        && start == REPORT_START.as_bytes();
+    if is_report {
         local_files::write(path, html.as_bytes())
     } else {
         local_files::write_keeping(path, html.as_bytes())
