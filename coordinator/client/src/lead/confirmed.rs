@@ -282,7 +282,7 @@ fn training(found: &Confirmation) -> String {
         let adapted = if found.rival.is_some() {
             ", and was then briefly adapted to the format and to the files"
         } else {
-            ", and was not tried on JPEG files"
+            ", and no JPEG files have reached the final test"
         };
         return format!(
             "The winner has seen {} images in all its trainings{adapted}; the reference has seen {}.",

@@ -259,7 +259,10 @@ fn add_bytes(key: &mut KeyFacts, found: &Confirmation, joint: &JointFindings, so
         );
     }
     if !found.finalists.iter().any(is_jpeg) {
-        key.add("best JPEG", "not tested; a larger --budget compares JPEG files");
+        key.add(
+            "best JPEG",
+            "not in the final test; a larger --budget compares JPEG files",
+        );
     }
 }
 
