@@ -53,6 +53,18 @@ for name, shapes, takes_pictures in json.load(open('cases.json')):
     assert abs(logits - expected).max() < 0.01 * by_image, (name, logits, expected)
 ";
 
+/// Pillow resizes with another filter, so only the geometry can be the same.
+const COMPARE_PICTURES: &str = "
+import json, numpy, PIL.Image, runpy
+for name, height, width in json.load(open('cases.json')):
+    image = PIL.Image.fromarray(numpy.fromfile(name + '.source', 'u1').reshape(height, width, 3))
+    module = runpy.run_path(name + '.py')
+    prepared = module['prepare'](image).permute(1, 2, 0).numpy() * 255
+    assert prepared.shape == (module['HEIGHT'], module['WIDTH'], module['CHANNELS']), (name, prepared.shape)
+    expected = numpy.fromfile(name + '.fitted', 'u1').reshape(prepared.shape)
+    assert abs(prepared - expected).max() < 4, (name, abs(prepared - expected).max())
+";
+
 pub fn python(sandbox: &Sandbox, program: &str) -> String {
     let mut command = sandbox.marked(Command::new(&python_with_nets()[0].1), &["-c", program]);
     programs::start(command.envs(python_with_nets()))
@@ -277,4 +289,54 @@ fn the_module_for_pytorch_gives_the_logits_of_the_package() {
     }
     std::fs::write(sandbox.path("cases.json"), json!(cases).to_string()).unwrap();
     python(&sandbox, COMPARE_LOGITS);
+}
+
+#[test]
+fn the_module_for_pytorch_resizes_an_image_as_the_import_does() {
+    const FULL: &str = "1x1-b8-square-k8-q1";
+    let sandbox = Sandbox::new();
+    let net = json!({"name": "truncated", "whole": "resnet18", "stride": 8});
+    let net: Net = serde_json::from_value(net).unwrap();
+    let representation = Representation::Picture(Normalisation {
+        mean: [0.4; 3],
+        std: [0.25; 3],
+    });
+    let square = Size {
+        height: 120,
+        width: 120,
+    };
+    let cases = [
+        ("stretch", 3, square, FULL),
+        ("stretch", 3, square, "1x1-b8-square-k4-q1"),
+        ("crop", 1, square, FULL),
+        ("pad", 3, square, FULL),
+        ("inset-41x90", 3, square, FULL),
+        ("inset-41x90", 1, SIZE, FULL),
+    ];
+    let mut names = Vec::new();
+    for (at, (fit, channels, size, format)) in cases.into_iter().enumerate() {
+        let package = Package {
+            fit: fit.parse().unwrap(),
+            ..package(format, channels)
+        };
+        let samples = Vec::from_iter((0..size.height * size.width).flat_map(|pixel| {
+            [pixel / size.width + 100, pixel % size.width + 100, 200].map(|level| level as u8)
+        }));
+        let fitted = Picture::new(size, 3, samples.clone())
+            .and_then(|picture| picture.with_channels(channels)?.fitted(SIZE, package.fit))
+            .and_then(|picture| picture.scaled(package.format.plane(SIZE)))
+            .unwrap();
+        let module = torch_module::of(&package, &net, &representation).unwrap();
+        let name = format!("{at}-{fit}");
+        for (extension, bytes) in [
+            ("source", samples),
+            ("fitted", fitted.samples),
+            ("py", module.into()),
+        ] {
+            std::fs::write(sandbox.path(&format!("{name}.{extension}")), bytes).unwrap();
+        }
+        names.push(json!([name, size.height, size.width]));
+    }
+    std::fs::write(sandbox.path("cases.json"), json!(names).to_string()).unwrap();
+    python(&sandbox, COMPARE_PICTURES);
 }

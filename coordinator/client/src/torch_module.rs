@@ -1,8 +1,8 @@
-//! Writes a built-in classifier as a Python module that needs only PyTorch and safetensors. Its parameters have the names of the stored
+//! Writes a built-in classifier as a Python module that needs none of this project's code. Its parameters have the names of the stored
 //! weights.
 
 use crate::lead::reading::literal;
-use imgcalc_shared::fit::Geometry;
+use imgcalc_shared::fit::{self, Geometry};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::net::{self, Activation, Layer, Window};
 use imgcalc_shared::package::Package;
@@ -18,17 +18,40 @@ const HELPERS: &str = r#"    def add(self, name: str, layer: nn.Module) -> None:
         module.add_module(last, layer)
 "#;
 
-/// How the images of its training were brought to the net's size.
-fn resizing(package: &Package) -> String {
-    match package.fit.geometry() {
-        Geometry::Stretch => "Stretch each image to this size.".into(),
-        Geometry::Crop => "Crop the middle of each image to this size, as PIL.ImageOps.fit does.".into(),
-        Geometry::Pad => "Pad each image to this size with black, as PIL.ImageOps.pad does.".into(),
-        Geometry::Inset(Size { height, width }) => format!(
-            "Resize each image to a height of {height} and a width of {width}, and centre it on black of this size."
-        ),
-        Geometry::Model(resize) => format!("Bring each image to this size by the rule {resize}."),
-    }
+/// The function that makes the net's input of an image. `None` if Pillow cannot resize it as the import does.
+fn preparation(package: &Package) -> Option<String> {
+    let Size { height, width } = package.size;
+    let size = format!("({width}, {height})");
+    let fitting = match package.fit.geometry() {
+        Geometry::Stretch => format!("image.resize({size}, PIL.Image.BILINEAR)"),
+        Geometry::Crop => format!("PIL.ImageOps.fit(image, {size}, PIL.Image.BILINEAR)"),
+        Geometry::Pad => format!("PIL.ImageOps.pad(image, {size}, PIL.Image.BILINEAR)"),
+        Geometry::Inset(_) => {
+            let inner = package.drop_in_size();
+            let fit::Window { top, left, .. } = package.fit.placement(inner, package.size).target;
+            format!(
+                "image.resize(({}, {}), PIL.Image.BILINEAR).crop((-{left}, -{top}, {}, {}))",
+                inner.width,
+                inner.height,
+                width - left,
+                height - top
+            )
+        }
+        Geometry::Model(_) => return None,
+    };
+    let mode = if package.channels == 1 { "L" } else { "RGB" };
+    Some(format!(
+        r#"def prepare(image: PIL.Image.Image) -> torch.Tensor:
+    """An 8-bit image of any size, resized as the training images were, as CHANNELS × HEIGHT × WIDTH."""
+    image = PIL.ImageOps.exif_transpose(image).convert("{mode}")
+    if image.size != {size}:
+        image = {fitting}
+    image = image.resize((WIDTH, HEIGHT), PIL.Image.LANCZOS)
+    return torch.tensor(numpy.atleast_3d(image)).permute(2, 0, 1) / 255
+
+
+"#
+    ))
 }
 
 /// `package` is that of the trained net. Fails with the reason if the net is not a built-in classifier.
@@ -87,7 +110,11 @@ pub fn of(package: &Package, net: &Net, representation: &Representation) -> Resu
             return Err("it reads each frequency as a channel".into());
         }
     };
-    let resizing = resizing(package);
+    let takes_pictures = matches!(representation, Representation::Picture(_));
+    let (imports, preparation) = match preparation(package).filter(|_| takes_pictures) {
+        Some(function) => ("import numpy\nimport PIL.Image\nimport PIL.ImageOps\n", function),
+        None => ("", String::new()),
+    };
     let classes: String = package
         .classes
         .iter()
@@ -96,12 +123,12 @@ pub fn of(package: &Package, net: &Net, representation: &Representation) -> Resu
     Ok(format!(
         r#""""{title}, as `imgcalc deploy --weights` has written it."""
 
-import torch
+{imports}import torch
 from safetensors.torch import load_file
 from torch import nn
 from torch.nn import functional
 
-# {resizing}
+# The training images were resized by the rule {fit}.
 CHANNELS = {channels}
 HEIGHT = {height}
 WIDTH = {width}
@@ -109,7 +136,7 @@ CLASSES = [
 {classes}]
 
 
-class Net(nn.Module):
+{preparation}class Net(nn.Module):
     """Takes {input}, as images × CHANNELS × HEIGHT × WIDTH. Returns a logit for each class."""
 
     def __init__(self) -> None:
@@ -130,6 +157,7 @@ def load(path: str) -> Net:
     return net.eval()
 "#,
         title = net.title(),
+        fit = package.fit,
         channels = shape.channels,
         height = shape.height,
         width = shape.width,
