@@ -91,8 +91,8 @@ impl Node {
         let tools = access.programs.display();
         let own = sandbox.path("bin").display().to_string();
         variables.push(("PATH".into(), format!("{own}:{programs}:{tools}:{path}")));
-        // The image's user has no home folder. Not even root can create this one.
-        variables.push(("HOME".into(), "/dev/null/home".into()));
+        // The image's user has no home folder. As root, kubectl creates this one for its cache.
+        variables.push(("HOME".into(), sandbox.path("no-home").display().to_string()));
         variables.push(("HF_HUB_OFFLINE".into(), "1".into()));
         let (stops, printed) = (Arc::new(AtomicBool::new(false)), Arc::default());
         let mut kubelet = Kubelet {
