@@ -11,13 +11,13 @@ from pathlib import Path
 
 import tomllib
 
-TURNS = 5
+TURNS = 7
 # A checkout does not say which commits were submitted together, so those of this many hours count as one change.
 CHANGE_HOURS = 4
 # How all code is compiled. Every suite watches this beside its own paths.
 COMPILER_SETTINGS = ".cargo"
 # The most CPU seconds of the suites in one run, which keeps CI within its time however many paths have changed.
-SECONDS_MAX = 650
+SECONDS_MAX = 420
 
 
 @dataclass

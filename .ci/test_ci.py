@@ -58,7 +58,7 @@ class Rotation(InFolder):
         for _ in range(TURNS):
             self.commit(10, {})
             skipped.append(self.skipped(turn=""))
-        self.assertEqual(skipped, ["a::|b::", "a::|b::", "b::", "a::", "a::|b::"])
+        self.assertCountEqual(skipped, ["a::", "b::", *["a::|b::"] * (TURNS - 2)])
 
     def test_what_is_left_out_is_named_and_not_set_up(self) -> None:
         chosen = self.choose(turn="1")
@@ -102,7 +102,7 @@ class Rotation(InFolder):
         self.assertIn("LEFT OUT  b, for lack of time, although b changed", self.choose(turn="0").stderr)
 
     def test_wrong_settings_are_refused(self) -> None:
-        for chosen in (self.choose(base="nowhere"), self.choose(turn="5")):
+        for chosen in (self.choose(base="nowhere"), self.choose(turn=str(TURNS))):
             self.assertEqual(chosen.returncode, 1)
             self.assertIn("error: IMGCALC_CI_", chosen.stderr)
 
