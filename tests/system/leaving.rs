@@ -55,7 +55,7 @@ for name, shapes, takes_pictures in json.load(open('cases.json')):
 
 /// Pillow resizes with another filter, so only the geometry can be the same.
 const COMPARE_PICTURES: &str = "
-import json, numpy, PIL.Image, runpy
+import json, numpy, PIL.Image, runpy, unittest
 for name, height, width in json.load(open('cases.json')):
     image = PIL.Image.fromarray(numpy.fromfile(name + '.source', 'u1').reshape(height, width, 3))
     module = runpy.run_path(name + '.py')
@@ -63,6 +63,12 @@ for name, height, width in json.load(open('cases.json')):
     assert prepared.shape == (module['HEIGHT'], module['WIDTH'], module['CHANNELS']), (name, prepared.shape)
     expected = numpy.fromfile(name + '.fitted', 'u1').reshape(prepared.shape)
     assert abs(prepared - expected).max() < 4, (name, abs(prepared - expected).max())
+    white = module['prepare'](PIL.Image.new('RGB', image.size, 'white'))
+    for mode in 'RGBA', 'LA':
+        assert module['prepare'](PIL.Image.new(mode, image.size)).equal(white), (name, mode)
+    for mode in 'I;16', 'I', 'F':
+        with unittest.TestCase().assertRaisesRegex(ValueError, 'scale it to 8 bits'):
+            module['prepare'](PIL.Image.new(mode, image.size, 4000))
 ";
 
 pub fn python(sandbox: &Sandbox, program: &str) -> String {

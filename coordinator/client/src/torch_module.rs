@@ -43,7 +43,10 @@ fn preparation(package: &Package) -> Option<String> {
     Some(format!(
         r#"def prepare(image: PIL.Image.Image) -> torch.Tensor:
     """An 8-bit image of any size, resized as the training images were, as CHANNELS × HEIGHT × WIDTH."""
-    image = PIL.ImageOps.exif_transpose(image).convert("{mode}")
+    if image.mode.startswith(("I", "F")):
+        raise ValueError(f"this image has the mode {{image.mode}}; scale it to 8 bits first, with the white level of the import")
+    image = PIL.ImageOps.exif_transpose(image).convert("RGBA")
+    image = PIL.Image.alpha_composite(PIL.Image.new("RGBA", image.size, "white"), image).convert("{mode}")
     if image.size != {size}:
         image = {fitting}
     image = image.resize((WIDTH, HEIGHT), PIL.Image.LANCZOS)
