@@ -117,6 +117,10 @@ fn the_net_leaves_with_the_answers_of_the_package(sandbox: &Sandbox, rows: &[Val
             "--weights=photos.safetensors",
         ])
         .ok();
+    let refusal = sandbox
+        .imgcalc(&["predict", "photos/test", "--model=plain.onnx", "--out=plain.csv"])
+        .refused();
+    assert!(refusal.contains("without --drop-in"), "{refusal}");
     let guide = std::fs::read_to_string(root().join("docs/guide/deploy.md")).unwrap();
     let blocks = Vec::from_iter(
         guide
@@ -267,16 +271,21 @@ mod extended {
     }
 
     #[test]
-    fn the_answer_names_classes_that_lack_training_or_test_images() {
+    fn the_answer_names_classes_that_look_alike_or_lack_training_or_test_images() {
         let sandbox = Sandbox::without_avif().with_recorded_times(&[]);
         write_images(&sandbox);
         let [tested, renamed] =
             [CLASSES[1], "unknown"].map(|class| sandbox.path(&format!("photos/test/{class}")));
         std::fs::rename(tested, renamed).unwrap();
+        let twin = sandbox.path("photos/test/Unknown");
+        std::fs::create_dir(&twin).unwrap();
+        let moved = sandbox.path("photos/test/unknown/<script>1&.png");
+        std::fs::rename(moved, twin.join("1.png")).unwrap();
         let found = sandbox.imgcalc(&FIND).ok();
         let printed = [found.stdout, found.stderr].concat();
         for words in [
-            "classes without training images: unknown. The net cannot have learned them.",
+            "classes without training images: Unknown, unknown. The net cannot have learned them.",
+            "look alike: Unknown, unknown. They count as different classes",
             "The accuracy says nothing about them.",
         ] {
             let unwrapped = Vec::from_iter(printed.split_whitespace()).join(" ");

@@ -131,6 +131,9 @@ fn about_classes(manifest: &Manifest) -> impl Iterator<Item = String> {
         let effect = match note.what.as_str() {
             "classes without training images" => "The net cannot have learned them.",
             "classes without test images" => "The accuracy says nothing about them.",
+            "classes whose names look alike" => {
+                "They count as different classes; if they are one, give them one name."
+            }
             _ => return None,
         };
         Some(format!("There are {}. {effect}", printable(note.to_string())))

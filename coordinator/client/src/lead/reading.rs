@@ -206,17 +206,20 @@ pub fn next_steps(
         || view.build.net.detector().is_some()
         || found.model.is_some()
         || found.recipes.is_some();
-    let is_larger = found.is_within_time() && found.used().bytes >= found.reference.bytes;
-    let is_needed = found
-        .joint
-        .as_ref()
-        .zip(found.used().on_source_us)
-        .is_none_or(|(joint, us)| !joint.admits(us));
     let steps = [
         has_package.then_some(package),
-        (!is_larger || is_needed).then_some(convert),
+        (!keeps_files(found)).then_some(convert),
     ];
     steps.into_iter().flatten().collect()
+}
+
+/// Whether the user's files meet the time limit as they are, and converting them would save no bytes.
+pub(super) fn keeps_files(found: &Confirmation) -> bool {
+    let used = found.used();
+    let timed = found.joint.as_ref().zip(used.on_source_us);
+    found.is_within_time()
+        && used.bytes >= found.reference.bytes
+        && timed.is_some_and(|(joint, us)| joint.admits(us))
 }
 
 #[cfg(test)]

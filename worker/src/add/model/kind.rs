@@ -125,6 +125,9 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> 
             "its outputs are {all}, which cannot be those of the kind {}; their shapes fit: {kinds}. {OTHER}",
             kind.name()
         ),
+        None if evidence.is_deployed() => bail!(
+            "it is a drop-in file, which is for other programs; give the package that `imgcalc deploy` writes without --drop-in"
+        ),
         None if matches!(chosen[..], [one] if matches!(one.shape[..], [_, anchors, (6..)] if anchors == detector::grid_cells(evidence.size))) =>
         {
             bail!(

@@ -37,6 +37,13 @@ impl Evidence<'_> {
         sides[0] > 1 && (factor * f64::from(self.size.width) - sides[1] as f64).abs() < 2.0
     }
 
+    /// Whether `imgcalc deploy` has written it. Such a file begins with its version in two bytes, and then names its producer.
+    pub(super) fn is_deployed(&self) -> bool {
+        self.file
+            .get(2..)
+            .is_some_and(|rest| rest.starts_with(b"\x12\x07imgcalc"))
+    }
+
     pub(super) fn is_sigmoid(&self, array: &Array) -> bool {
         self.is_from(array, "Sigmoid")
     }

@@ -2,19 +2,22 @@
 
 use super::{KeyFacts, compared_size, whole_bytes};
 use crate::lead::headline::{described, in_groups};
-use crate::lead::{speedup, tournament};
+use crate::lead::{reading, speedup, tournament};
 use crate::units::{self, grouped, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
 use imgcalc_planning::explore::BestSoFar;
 use imgcalc_planning::methods::joint::findings::JointFindings;
-use imgcalc_planning::methods::tournament::findings::Standings;
+use imgcalc_planning::methods::tournament::findings::{Link, Standings};
 use imgcalc_planning::net_errors::Errors;
 use imgcalc_planning::plan::Plan;
 use imgcalc_program::printable;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::{Codec, Files, Storage};
 use imgcalc_shared::training::Net;
+
+/// The most that a smaller storage may lose if the answer is to mention it: one point.
+const OFFERED_LOSS: f64 = 0.01;
 
 /// For the progress of a search.
 pub fn best_in_a_line(best: &BestSoFar) -> String {
@@ -237,6 +240,16 @@ fn add_bytes(key: &mut KeyFacts, found: &Confirmation, joint: &JointFindings, so
             whole_bytes(bytes)
         ),
     );
+    if reading::keeps_files(found) {
+        key.add(
+            "",
+            "keep your files: they meet the time limit, and converting saves no bytes",
+        );
+    }
+    let standings = joint.tournament.as_ref().filter(|_| used.bytes >= bytes);
+    if let Some(offer) = standings.and_then(|own| for_more_loss(&own.chain, own.lose, bytes)) {
+        key.add("with --lose 1%", offer);
+    }
     let is_jpeg = |one: &Contender| one.name.input().codec().is_some_and(Codec::is_fast);
     for other in found.finalists.iter().filter(|one| one.name != used.name) {
         let (label, what) = match other.name {
@@ -264,6 +277,19 @@ fn add_bytes(key: &mut KeyFacts, found: &Confirmation, joint: &JointFindings, so
             "not in the final test; a larger --budget compares JPEG files",
         );
     }
+}
+
+/// The smallest link that is below `source_bytes`, and has lost only a little more than `lose`.
+fn for_more_loss(chain: &[Link], lose: f64, source_bytes: f64) -> Option<String> {
+    let smallest = chain
+        .iter()
+        .filter(|link| link.bytes < source_bytes && link.loss > lose && link.loss <= OFFERED_LOSS)
+        .min_by(|one, other| one.bytes.total_cmp(&other.bytes))?;
+    Some(format!(
+        "a new search may reach {}, which lost an estimated {:.2} points here",
+        whole_bytes(smallest.bytes),
+        100.0 * smallest.loss
+    ))
 }
 
 fn add_learning(key: &mut KeyFacts, standings: &Standings) {
@@ -315,5 +341,36 @@ fn add_learning(key: &mut KeyFacts, standings: &Standings) {
                 grouped(unlabelled.available.into())
             ),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_shared::digest::Digest;
+    use imgcalc_shared::task::TaskId;
+
+    #[test]
+    fn only_a_link_that_saves_bytes_within_a_point_is_offered() {
+        let chain = [
+            (23_700.0, 0.0),
+            (21_000.0, 0.0034),
+            (11_800.0, 0.0054),
+            (6_000.0, 0.02),
+        ]
+        .map(|(bytes, loss)| Link {
+            name: Storage::Files(Files::Source),
+            task: TaskId(Digest::of(b"link")),
+            bytes,
+            accuracy: 0.9,
+            loss,
+            rank: None,
+        });
+        assert_eq!(
+            for_more_loss(&chain, 0.0033, 22_000.0).unwrap(),
+            "a new search may reach 11,800 bytes, which lost an estimated 0.54 points here"
+        );
+        assert_eq!(for_more_loss(&chain, 0.0033, 11_000.0), None);
+        assert_eq!(for_more_loss(&chain, 0.01, 22_000.0), None);
     }
 }
