@@ -55,7 +55,7 @@ for name, shapes, takes_pictures in json.load(open('cases.json')):
 
 /// Pillow resizes with another filter, so only the geometry can be the same.
 const COMPARE_PICTURES: &str = "
-import json, numpy, PIL.Image, runpy, unittest
+import json, numpy, PIL.Image, PIL.ImageOps, runpy, struct, unittest
 for name, height, width in json.load(open('cases.json')):
     image = PIL.Image.fromarray(numpy.fromfile(name + '.source', 'u1').reshape(height, width, 3))
     module = runpy.run_path(name + '.py')
@@ -63,6 +63,15 @@ for name, height, width in json.load(open('cases.json')):
     assert prepared.shape == (module['HEIGHT'], module['WIDTH'], module['CHANNELS']), (name, prepared.shape)
     expected = numpy.fromfile(name + '.fitted', 'u1').reshape(prepared.shape)
     assert abs(prepared - expected).max() < 4, (name, abs(prepared - expected).max())
+    for orientation in range(1, 9):
+        turn = struct.pack('<HHII', 274, 3, 1, orientation)
+        resolution_as_text = struct.pack('<HHI4s', 282, 2, 3, b'72')
+        for file, tags in ('plain.png', [turn]), ('mistyped.png', [turn, resolution_as_text]):
+            image.save(file, exif=struct.pack('<2sHIH', b'II', 42, 8, len(tags)) + b''.join(tags) + bytes(4))
+        upright = PIL.ImageOps.exif_transpose(PIL.Image.open('plain.png'))
+        assert module['prepare'](PIL.Image.open('mistyped.png')).equal(module['prepare'](upright)), (name, orientation)
+    image.save('xmp.webp', lossless=True, xmp=b'<tiff:Orientation>6</tiff:Orientation>')
+    assert module['prepare'](PIL.Image.open('xmp.webp')).equal(module['prepare'](image)), name
     white = module['prepare'](PIL.Image.new('RGB', image.size, 'white'))
     for mode in 'RGBA', 'LA':
         assert module['prepare'](PIL.Image.new(mode, image.size)).equal(white), (name, mode)

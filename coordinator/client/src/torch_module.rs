@@ -45,7 +45,14 @@ fn preparation(package: &Package) -> Option<String> {
     """An 8-bit image of any size, resized as the training images were, as CHANNELS × HEIGHT × WIDTH."""
     if image.mode.startswith(("I", "F")):
         raise ValueError(f"this image has the mode {{image.mode}}; scale it to 8 bits first, with the white level of the import")
-    image = PIL.ImageOps.exif_transpose(image).convert("RGBA")
+    image = image.convert("RGBA")
+    # Unlike `exif_transpose`, this reads no orientation from XMP, as the import does not, and survives other tags of a wrong type.
+    exif = PIL.Image.Exif()
+    if image.info.get("exif", b"").removeprefix(b"Exif\0\0").startswith((b"II*\0", b"MM\0*")):
+        exif.load(image.info["exif"])
+    turns = {{2: "FLIP_LEFT_RIGHT", 3: "ROTATE_180", 4: "FLIP_TOP_BOTTOM", 5: "TRANSPOSE", 6: "ROTATE_270", 7: "TRANSVERSE", 8: "ROTATE_90"}}
+    if turn := turns.get(exif.get(PIL.ExifTags.Base.Orientation)):
+        image = image.transpose(PIL.Image.Transpose[turn])
     image = PIL.Image.alpha_composite(PIL.Image.new("RGBA", image.size, "white"), image).convert("{mode}")
     if image.size != {size}:
         image = {fitting}
@@ -115,7 +122,10 @@ pub fn of(package: &Package, net: &Net, representation: &Representation) -> Resu
     };
     let takes_pictures = matches!(representation, Representation::Picture(_));
     let (imports, preparation) = match preparation(package).filter(|_| takes_pictures) {
-        Some(function) => ("import numpy\nimport PIL.Image\nimport PIL.ImageOps\n", function),
+        Some(function) => (
+            "import numpy\nimport PIL.ExifTags\nimport PIL.Image\nimport PIL.ImageOps\n",
+            function,
+        ),
         None => ("", String::new()),
     };
     let classes: String = package

@@ -63,6 +63,11 @@ impl DropIn {
                 ),
             ),
             ("resize images", resized),
+            (
+                "",
+                "first apply any EXIF rotation, put transparent parts on white, and scale 16 bits to 8"
+                    .into(),
+            ),
         ]
     }
 }
