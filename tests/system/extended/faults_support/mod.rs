@@ -91,7 +91,7 @@ struct Alarm {
 }
 
 /// Every warning and error that may appear, with the faults that cause it.
-const ALARMS: [Alarm; 8] = [
+const ALARMS: [Alarm; 9] = [
     Alarm {
         line: Expected {
             text: "; still trying",
@@ -111,6 +111,13 @@ const ALARMS: [Alarm; 8] = [
             Fault::PartitionPair,
             Fault::FreezeLeader,
         ],
+    },
+    Alarm {
+        line: Expected {
+            text: "cannot continue from a checkpoint: there is no ",
+            why: "two attempts of a task overlap, and one deletes a checkpoint that the other has just listed",
+        },
+        by: &[Fault::FreezeWorker, Fault::PartitionWorker],
     },
     Alarm {
         line: Expected {
