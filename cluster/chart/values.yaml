@@ -1,5 +1,5 @@
 # The image that cluster/image/Dockerfile builds.
-image: imgcalc:0.6.0
+image: imgcalc:0.7.0
 # The image of all pods but the workers, such as one without the libraries for GPUs; null means `image`.
 controlImage: null
 # For a registry that needs a login, such as [{ name: registry }].

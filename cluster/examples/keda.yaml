@@ -32,7 +32,7 @@ spec:
           seccompProfile: { type: RuntimeDefault }
         containers:
         - name: worker
-          image: imgcalc:0.6.0
+          image: imgcalc:0.7.0
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           command: [imgcalc-worker]
           args:

@@ -1,4 +1,4 @@
-# An image with all programs: `docker build --file cluster/image/Dockerfile --tag imgcalc:0.6.0 .` in the root of the repository.
+# An image with all programs: `docker build --file cluster/image/Dockerfile --tag imgcalc:0.7.0 .` in the root of the repository.
 # Podman and buildah also need `--ignorefile cluster/image/Dockerfile.dockerignore`.
 # With `--build-context build=DIR` it takes the programs from DIR/source/target/release instead of compiling them.
 # With `--build-arg INDEX=https://download.pytorch.org/whl/cpu` it leaves out the libraries for GPUs, which take 5 GB.

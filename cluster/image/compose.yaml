@@ -3,7 +3,7 @@
 name: imgcalc
 
 x-program: &program
-  image: ${IMGCALC_IMAGE:-imgcalc:0.6.0}
+  image: ${IMGCALC_IMAGE:-imgcalc:0.7.0}
   restart: unless-stopped
   # Workers need 20 s to hand back their tasks.
   stop_grace_period: 30s
@@ -29,7 +29,7 @@ x-coordinator: &coordinator
 services:
   # An existing CA is reused, because running programs trust it. All other credentials are renewed.
   credentials:
-    image: ${IMGCALC_IMAGE:-imgcalc:0.6.0}
+    image: ${IMGCALC_IMAGE:-imgcalc:0.7.0}
     command:
     - sh
     - -ec

@@ -94,6 +94,17 @@ parts_hold! {
     }
 }
 
+/// From 0.6.0 on, a release is recorded with a check of its own.
+#[test]
+fn of_60e7099b() {
+    let sandbox = Sandbox::new();
+    let printed = run_script(&sandbox, full_python(), "../60e7099b/check.py", &[])
+        .ok()
+        .stdout;
+    assert!(printed.ends_with("NNN of NNN\n"), "{printed}");
+    sandbox.assert_nothing_runs("the check");
+}
+
 fn assert_sequence_works(name: &str) {
     let sandbox = Sandbox::new();
     let printed = run_script(&sandbox, full_python(), "replay.py", &["--only", name])
