@@ -28,6 +28,7 @@ mod removal;
 mod request;
 mod scaling;
 mod schedule;
+mod seats;
 mod spending;
 mod troubles;
 mod versions;

@@ -19,6 +19,6 @@ pub use command::{Command, Ending, Record, Wanted};
 pub use decision::{Decision, FIRST_FORMAT, FORMAT, Logged};
 pub use effect::Effect;
 pub use state::{
-    Account, Attempt, BuildPhase, BuildState, Fleet, Machine, Reading, RentedPool, State, TaskRecord,
-    TaskState,
+    Account, Attempt, BuildPhase, BuildState, Fleet, Machine, Reading, RentedPool, Sharing, State,
+    TaskRecord, TaskState,
 };

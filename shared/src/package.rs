@@ -110,6 +110,8 @@ pub enum Precision {
     Float32,
     /// Quantised after training.
     Int8,
+    /// Rounded after training, for a GPU.
+    Float16,
 }
 
 /// The type in which a graph takes the stored integers.

@@ -20,11 +20,13 @@ pub enum Release {
     V0_5,
     /// Version 0.6.0.
     V0_6,
+    /// Version 0.7.0.
+    V0_7,
 }
 
 impl Release {
     /// Every release, oldest first.
-    pub const ALL: [Release; 7] = [
+    pub const ALL: [Release; 8] = [
         Release::Af1066c7,
         Release::E82cca72,
         Release::A55b8344,
@@ -32,6 +34,7 @@ impl Release {
         Release::V0_4,
         Release::V0_5,
         Release::V0_6,
+        Release::V0_7,
     ];
 
     /// The highest format of the ledger that it reads.
@@ -53,6 +56,7 @@ impl Release {
             Release::V0_4 => (5, Some("inputs_5")),
             Release::V0_5 => (6, Some("inputs_6")),
             Release::V0_6 => (7, Some("inputs_7")),
+            Release::V0_7 => (8, Some("inputs_8")),
         }
     }
 

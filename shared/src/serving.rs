@@ -21,13 +21,15 @@ pub struct Serving {
     pub device: ServingDevice,
     /// The cores that decode images, and that run the net on a CPU.
     pub cores: u16,
-    /// The images in a request, at most [`Serving::BATCH_MAX`].
+    /// The images in a request: at most [`Serving::BATCH_MAX`], or [`Serving::GPU_BATCH_MAX`] on a GPU.
     pub batch: u32,
 }
 
 impl Serving {
     /// The predictor divides larger requests into batches of this size.
     pub const BATCH_MAX: u32 = 32;
+    /// The same for a classifier on a GPU, if its pictures are small enough.
+    pub const GPU_BATCH_MAX: u32 = 512;
     /// The most cores that can be named.
     pub const CORES_MAX: u16 = 256;
 

@@ -67,6 +67,7 @@ use crate::digest::Digest;
 use crate::format::{Family, Format, Size, Table};
 use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess, InferenceTime};
 use crate::release::Release;
+use crate::serving::Serving;
 use crate::training::Net;
 use kind::Kind;
 use serde::{Deserialize, Serialize};
@@ -321,6 +322,10 @@ impl Task {
                 storages(&task.storages),
                 Release::V0_5.when(task.reference_net.is_some()),
                 Release::V0_6.when(task.on_source || task.serving.is_some() || task.is_net_only),
+                Release::V0_7.when(
+                    task.serving
+                        .is_some_and(|serving| serving.batch > Serving::BATCH_MAX),
+                ),
                 task.reference_net.as_ref().map_or(Release::Af1066c7, net),
             ]),
             Task::Teach(_) => Release::V0_6,

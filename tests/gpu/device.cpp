@@ -131,6 +131,8 @@ struct Pinned final : c10::Allocator {
 
 // ---- The device ----
 
+thread_local c10::StreamId current_stream = 0;
+
 struct Guard final : c10::impl::DeviceGuardImplInterface {
     using Device = c10::Device;
     using Stream = c10::Stream;
@@ -146,9 +148,15 @@ struct Guard final : c10::impl::DeviceGuardImplInterface {
         uncheckedSetDevice(device);
     }
     void uncheckedSetDevice(Device device) const noexcept override { current = std::max<int>(device.index(), 0); }
-    Stream getStream(Device device) const override { return Stream(Stream::DEFAULT, device); }
-    Stream getDefaultStream(Device device) const override { return getStream(device); }
-    Stream exchangeStream(Stream stream) const override { return getStream(stream.device()); }
+    Stream getStream(Device device) const override { return Stream(Stream::UNSAFE, device, current_stream); }
+    Stream getDefaultStream(Device device) const override { return Stream(Stream::DEFAULT, device); }
+    Stream getStreamFromGlobalPool(Device device, bool) const override {
+        static std::atomic<c10::StreamId> made;
+        return Stream(Stream::UNSAFE, device, ++made);
+    }
+    Stream exchangeStream(Stream stream) const override {
+        return Stream(Stream::UNSAFE, stream.device(), std::exchange(current_stream, stream.id()));
+    }
     c10::DeviceIndex deviceCount() const noexcept override { return visible.size(); }
     void record(void **, const Stream &, c10::DeviceIndex, c10::EventFlag) const override {}
     void block(void *, const Stream &) const override {}

@@ -47,6 +47,16 @@ class Call {
     }
     Maybe host(const Maybe &tensor) { return tensor ? Maybe(host(*tensor)) : tensor; }
 
+    // `kernel` holds aliases, and returns its results. Unlike on a GPU, it also runs during a capture.
+    std::vector<Tensor> run(std::function<std::vector<Tensor>()> kernel) {
+        std::vector<Tensor> results = kernel();
+        if (capturing) {
+            capturing->push_back({name, std::move(kernel), results, {}});
+            for (auto &[alias, storage] : to_device) capturing->back().kept.push_back(storage);
+        }
+        return results;
+    }
+
     // Passes on what the kernel did to the sizes of an argument that it may write to.
     void update(const Tensor &written) {
         for (auto &[original, alias] : tensors) {
@@ -78,7 +88,7 @@ bool among(const std::string &name, std::initializer_list<const char *> names) {
 void check_cuda_rules(const std::string &name, c10::ArrayRef<c10::IValue> arguments) {
     if (among(name, {"mm", "bmm", "addmm", "baddbmm", "mv", "addmv", "dot"}))
         TORCH_CHECK(arguments[0].toTensor().is_floating_point(), "\"", name, "_cuda\" not implemented for integers");
-    if (among(name, {"_fused_sgd_", "_fused_adamw_"})) {
+    if (is_optimiser(name)) {
         std::vector<std::vector<Tensor>> lists;
         for (int at = 0; at < (name == "_fused_sgd_" ? 3 : 4); ++at)
             if (auto list = arguments[at].toTensorVector(); !list.empty()) lists.push_back(list);
@@ -124,12 +134,24 @@ void on_cpu(const c10::OperatorHandle &op, torch::jit::Stack *stack) {
     }
     if (among(name, {"_local_scalar_dense", "equal", "nonzero", "masked_select"})) {
         fail_if_due(nullptr, 0);
+        refuse_in_capture();
         ++counts.items;
         trace("WAIT " + name);
     } else {
         launch(name);
     }
-    op.redispatchBoxed(c10::DispatchKeySet(DispatchKey::CPU), stack);
+    const auto returned = std::make_shared<torch::jit::Stack>();
+    call.run([op, returned, arguments = torch::jit::pop(*stack, count)] {
+        op.redispatchBoxed(c10::DispatchKeySet(DispatchKey::CPU), &(*returned = arguments));
+        std::vector<Tensor> results;
+        for (const c10::IValue &value : *returned) {
+            if (value.isTensor()) results.push_back(value.toTensor());
+            if (value.isTensorList())
+                for (const Tensor &tensor : value.toTensorVector()) results.push_back(tensor);
+        }
+        return results;
+    });
+    stack->insert(stack->end(), returned->begin(), returned->end());
     for (const Tensor &tensor : written) call.update(tensor);
     for (size_t at = first; at < stack->size(); ++at) {
         c10::IValue &value = (*stack)[at];
@@ -141,11 +163,7 @@ void on_cpu(const c10::OperatorHandle &op, torch::jit::Stack *stack) {
             value = list;
         }
     }
-    if (among(name, {"_fused_sgd_", "_fused_adamw_"})) {
-        static const int step_ms = std::stoi(setting("STANDIN_STEP_MS", "0"));
-        usleep(1000 * step_ms);
-        report("step");
-    }
+    if (is_optimiser(name) && !capturing) end_step();
 }
 
 // For kernels that only change sizes and strides.
@@ -187,6 +205,7 @@ const Tensor &resize(const Tensor &self, IntArrayRef size, Or<at::MemoryFormat> 
 Tensor &copy(Tensor &to, const Tensor &from, bool non_blocking) {
     fail_if_due(nullptr, 0);
     if (to.numel() == 0) return to;
+    if (to.is_cuda() != from.is_cuda()) refuse_in_capture();
     if (to.is_cuda() && from.is_cuda()) {
         launch(to.scalar_type() == from.scalar_type() ? "copy_" : "copy_ (cast)");
     } else if (to.is_cuda()) {
@@ -202,7 +221,7 @@ Tensor &copy(Tensor &to, const Tensor &from, bool non_blocking) {
         trace("WAIT download " + std::to_string(to.nbytes()));
     }
     Call call("copy_");
-    call.host(to, true).copy_(call.host(from, true));
+    call.run([to = call.host(to, true), from = call.host(from, true)] { return std::vector{to.copy_(from)}; });
     return to;
 }
 
@@ -216,9 +235,12 @@ Tensor convolve(const char *name, const Tensor &input, const Tensor &weight, con
     const Tensor x = input.contiguous(format), w = weight.contiguous(format);
     launch(name);
     Call call(name);
-    const Maybe b = bias && bias->defined() ? Maybe(wide(call.host(*bias))) : std::nullopt;
-    const Tensor made = at::convolution(wide(call.host(x)), wide(call.host(w)), b, stride, padding, dilation, false, {0, 0}, groups);
-    return call.result(made.to(input.scalar_type()).contiguous(format));
+    const auto kernel = [=, x = call.host(x), w = call.host(w), b = call.host(bias.value_or(Tensor())), stride = stride.vec(),
+                         padding = padding.vec(), dilation = dilation.vec()] {
+        const Tensor made = at::convolution(wide(x), wide(w), b.defined() ? wide(b) : b, stride, padding, dilation, false, {0, 0}, groups);
+        return std::vector{made.to(x.scalar_type()).contiguous(format)};
+    };
+    return call.result(call.run(kernel)[0]);
 }
 
 std::tuple<Tensor, Tensor> convolve_back(const char *name, const Tensor &input, const Tensor &gradient, const Tensor &weight,
@@ -227,14 +249,16 @@ std::tuple<Tensor, Tensor> convolve_back(const char *name, const Tensor &input, 
     const Tensor g = gradient.contiguous(format), x = input.contiguous(format), w = wanted[0] ? weight.contiguous(format) : weight;
     launch(name, wanted[0] + wanted[1]);
     Call call(name);
-    // The default layout, because oneDNN can write out of bounds with few channels in the other.
-    auto plain = [&](const Tensor &tensor) { return wide(call.host(tensor)).clone(at::MemoryFormat::Contiguous); };
-    auto [of_input, of_weight, unused] = at::convolution_backward(plain(g), plain(x), plain(w), std::nullopt, stride, padding,
-                                                                  dilation, false, {0, 0}, groups, {wanted[0], wanted[1], false});
-    auto laid_out = [&](const Tensor &made, bool is_wanted) {
-        return is_wanted ? call.result(made.to(input.scalar_type()).clone(format)) : Tensor();
-    };
-    return {laid_out(of_input, wanted[0]), laid_out(of_weight, wanted[1])};
+    const auto made = call.run([=, g = call.host(g), x = call.host(x), w = call.host(w), stride = stride.vec(), padding = padding.vec(),
+                                dilation = dilation.vec()] {
+        // The default layout, because oneDNN can write out of bounds with few channels in the other.
+        auto plain = [](const Tensor &tensor) { return wide(tensor).clone(at::MemoryFormat::Contiguous); };
+        auto [of_input, of_weight, unused] = at::convolution_backward(plain(g), plain(x), plain(w), std::nullopt, stride, padding,
+                                                                      dilation, false, {0, 0}, groups, {wanted[0], wanted[1], false});
+        auto laid_out = [&](const Tensor &made, bool is_wanted) { return is_wanted ? made.to(x.scalar_type()).clone(format) : Tensor(); };
+        return std::vector{laid_out(of_input, wanted[0]), laid_out(of_weight, wanted[1])};
+    });
+    return {call.result(made[0]), call.result(made[1])};
 }
 
 Tensor cudnn_convolution(const Tensor &input, const Tensor &weight, IntArrayRef padding, IntArrayRef stride, IntArrayRef dilation,
@@ -267,9 +291,12 @@ std::tuple<Tensor, Tensor, Tensor, Tensor> cudnn_batch_norm(const Tensor &input,
                                                             const Maybe &variance, bool trains, double momentum, double epsilon) {
     launch("cudnn_batch_norm");
     Call call("cudnn_batch_norm");
-    auto [made, saved_mean, saved_scale] = at::native_batch_norm(call.host(input), call.host(weight), call.host(bias), call.host(mean),
-                                                                 call.host(variance), trains, momentum, epsilon);
-    return {call.result(made), call.result(saved_mean), call.result(saved_scale), call.result(at::empty({0}, at::kByte))};
+    const auto made = call.run([=, x = call.host(input), w = call.host(weight), b = call.host(bias), mean = call.host(mean),
+                                variance = call.host(variance)] {
+        auto [made, saved_mean, saved_scale] = at::native_batch_norm(x, w, b, mean, variance, trains, momentum, epsilon);
+        return std::vector{made, saved_mean, saved_scale};
+    });
+    return {call.result(made[0]), call.result(made[1]), call.result(made[2]), call.result(at::empty({0}, at::kByte))};
 }
 
 std::tuple<Tensor, Tensor, Tensor> cudnn_batch_norm_backward(const Tensor &input, const Tensor &gradient, const Tensor &weight,
@@ -277,10 +304,12 @@ std::tuple<Tensor, Tensor, Tensor> cudnn_batch_norm_backward(const Tensor &input
                                                              const Maybe &saved_scale, double epsilon, const Tensor &) {
     launch("cudnn_batch_norm_backward");
     Call call("cudnn_batch_norm_backward");
-    auto [a, b, c] = at::native_batch_norm_backward(call.host(gradient), call.host(input), call.host(weight), call.host(mean),
-                                                    call.host(variance), call.host(saved_mean), call.host(saved_scale), true, epsilon,
-                                                    {true, true, true});
-    return {call.result(a), call.result(b), call.result(c)};
+    const auto made = call.run([=, g = call.host(gradient), x = call.host(input), w = call.host(weight), mean = call.host(mean),
+                                variance = call.host(variance), saved_mean = call.host(saved_mean), saved_scale = call.host(saved_scale)] {
+        auto [a, b, c] = at::native_batch_norm_backward(g, x, w, mean, variance, saved_mean, saved_scale, true, epsilon, {true, true, true});
+        return std::vector{a, b, c};
+    });
+    return {call.result(made[0]), call.result(made[1]), call.result(made[2])};
 }
 
 // Names of the operators for which the real library has a kernel; build.sh takes them from the headers.

@@ -14,6 +14,7 @@
 //   STANDIN_TRACE=1            also logs every launch
 //   STANDIN_FAIL=N:TEXT        launch N and all later work fail with this text, as after a fatal CUDA error
 //   STANDIN_FAIL_SYNC=N:TEXT   the same from the Nth synchronize() on
+//   STANDIN_GRAPH=refused      no graph can be captured; "wrong": a replay leaves out the optimiser's kernel
 //   STANDIN_FAIL_GPU=N         failures happen on this GPU only
 //
 // It is synchronous, so it finds no races, and its times mean nothing.
@@ -42,5 +43,6 @@
 #include "settings.h"
 
 #include "device.cpp"
+#include "graph.cpp"
 #include "kernels.cpp"
 #include "nccl.cpp"

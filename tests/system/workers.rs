@@ -33,6 +33,7 @@ fn a_worker_of_another_release_is_refused() {
         process: 1,
         temporary: false,
         gpu: None,
+        seats: 1,
         versions: Default::default(),
     };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

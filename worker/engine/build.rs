@@ -8,6 +8,7 @@ fn main() {
         "src/device.cpp",
         "src/net/operators.cpp",
         "src/optimizer/fused.cpp",
+        "src/stream.cpp",
         "src/team.cpp",
     ];
     for source in sources.into_iter().chain(["src/native.h"]) {

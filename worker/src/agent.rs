@@ -20,14 +20,16 @@ mod link;
 pub(crate) mod machine;
 mod notice;
 mod reporter;
+mod seats;
 mod sequence;
 mod shutdown;
 
 use crate::hardware::Device;
-use crate::runner::protocol::Job;
+use crate::runner::protocol::{Job, SEATS};
 use crate::stages::jobs::JobTask;
 use crate::stages::{self, Cadence};
 use child::{Recipe, Runner};
+use futures::future::join_all;
 use home::Home;
 use idle::IdleClock;
 use imgcalc_proto::PROTOCOL;
@@ -37,12 +39,13 @@ use imgcalc_proto::v1::workers_client::WorkersClient;
 use imgcalc_proto::v1::{Assignment, LeaseRequest, RegisterRequest, SharedGpu};
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::profile::class_has_gpu;
-use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task, Versions};
+use imgcalc_shared::task::{Failure, FailureClass, Task, TaskId, Versions};
 use leftovers::Leftovers;
 use link::{CALL_LIMIT, Link, Patience};
 pub use notice::Cloud;
 use notice::Notice;
 use reporter::Reporter;
+use seats::{Seat, Usher};
 use sequence::Sequence;
 use shutdown::Shutdown;
 pub use shutdown::end_of_stdin;
@@ -239,6 +242,11 @@ async fn start_and_work(
     });
     let identity = RegisterRequest {
         gpu,
+        seats: if class_has_gpu(&hardware) && options.devices == 1 {
+            SEATS.into()
+        } else {
+            1
+        },
         protocol: PROTOCOL,
         name,
         machine,
@@ -310,15 +318,15 @@ impl Agent {
     async fn work(mut self) -> Result<(), AgentError> {
         while self.shutdown.request().is_none() {
             match self.lease().await? {
-                Some(assignment) => {
+                assignments if !assignments.is_empty() => {
                     let _busy = self.clock.busy();
-                    self.serve(assignment).await?;
+                    self.serve(assignments).await?;
                 }
                 // No request for work is pending, so no task can be on its way here.
-                None if self.idle.is_some_and(|limit| self.clock.elapsed() >= limit) => {
+                _ if self.idle.is_some_and(|limit| self.clock.elapsed() >= limit) => {
                     self.shutdown.ask("this worker has had no task for a while");
                 }
-                None => {}
+                _ => {}
             }
         }
         cool(&mut self.warm).await;
@@ -328,7 +336,7 @@ impl Agent {
     }
 
     /// Waits for work. Shuts down a runner that has been idle for too long.
-    async fn lease(&mut self) -> Result<Option<Assignment>, CallError> {
+    async fn lease(&mut self) -> Result<Vec<Assignment>, CallError> {
         let link = self.link.clone();
         // Each try gets a new number, which tells the coordinator that its answers to earlier ones were lost.
         let lease_numbers = &self.lease_numbers;
@@ -349,7 +357,7 @@ impl Agent {
             let idle_end = self.warm.as_ref().map(|warm| warm.idle_since + IDLE_LIMIT);
             tokio::select! {
                 reply = &mut ask => break reply?,
-                _ = shutdown.requested() => return Ok(None),
+                _ = shutdown.requested() => return Ok(Vec::new()),
                 () = sleep_until(idle_end.unwrap_or_else(Instant::now)), if idle_end.is_some() => {
                     cool(&mut self.warm).await;
                 }
@@ -365,53 +373,64 @@ impl Agent {
         if reply.drain {
             self.shutdown.ask("the coordinator is draining the worker");
         }
-        Ok(reply.assignment)
+        Ok(reply.assignment.into_iter().chain(reply.beside).collect())
     }
 
-    async fn serve(&mut self, assignment: Assignment) -> Result<(), CallError> {
+    /// Runs the tasks of one lease, side by side if there are several. They all have the purpose of the first.
+    async fn serve(&mut self, assignments: Vec<Assignment>) -> Result<(), CallError> {
+        let purpose = Purpose {
+            build: assignments[0].build.clone(),
+            base: assignments[0].base.clone(),
+            lent_gpus: assignments[0].lent_gpus.clone(),
+        };
+        let mut jobs = Vec::new();
+        for assignment in assignments {
+            jobs.extend(self.accept(assignment).await?);
+        }
+        let Some(first) = jobs.first() else { return Ok(()) };
+        let runner = match self.runner_for(&first.task, &purpose).await {
+            Ok(runner) => runner,
+            Err(error) => {
+                let failure = Failure::machine(format!("cannot start a runner: {error}"));
+                for Job { task, token, .. } in jobs {
+                    hand_over::run(&self.link, &task, token, Err(failure.clone()), Reads::default()).await?;
+                }
+                return Ok(());
+            }
+        };
+        let (usher, seats) = Usher::new(jobs.len());
+        let attempts = jobs
+            .into_iter()
+            .zip(seats)
+            .map(|(job, seat)| self.attempt(job, seat));
+        let (runner, ended) = tokio::join!(usher.run(runner), join_all(attempts));
+        for (task, token) in ended.iter().flatten().flatten() {
+            self.leftovers.delete(purpose.base.clone(), *task, *token);
+        }
+        self.warm = runner.map(|runner| Warm {
+            runner,
+            purpose,
+            idle_since: Instant::now(),
+        });
+        ended.into_iter().try_for_each(|result| result.map(drop))
+    }
+
+    /// `None` if the task was handed back.
+    async fn accept(&self, assignment: Assignment) -> Result<Option<Job>, CallError> {
+        let Assignment { token, ref build, .. } = assignment;
         let (task, weights) = match assignment::read(&assignment) {
             Ok(read) => read,
             Err(failure) => {
-                let Assignment { task, token, .. } = assignment;
-                return hand_over::fail(&self.link, &task, token, failure, Reads::default()).await;
+                hand_over::fail(&self.link, &assignment.task, token, failure, Reads::default()).await?;
+                return Ok(None);
             }
         };
-        let Assignment {
-            token,
-            base,
-            build,
-            lent_gpus,
-            ..
-        } = assignment;
-        let id = task.id();
-        tracing::info!(task = id.0.short(), token, build, "starting: {task}");
-        let job = Job {
-            task: task.clone(),
-            token,
-            weights,
-        };
-        let (result, reads) = match self.refusal(&task, &base) {
-            Some(failure) => (Err(failure), Reads::default()),
-            None => {
-                let purpose = Purpose {
-                    build,
-                    base: base.clone(),
-                    lent_gpus,
-                };
-                self.attempt(job, purpose).await?
-            }
-        };
-        tracing::info!(
-            task = id.0.short(),
-            token,
-            ?reads,
-            "what the attempt read from the base"
-        );
-        let committed = hand_over::run(&self.link, &task, token, result, reads).await?;
-        if committed && task.has_checkpoints() {
-            self.leftovers.delete(base, id, token);
+        tracing::info!(task = task.id().0.short(), token, build, "starting: {task}");
+        if let Some(failure) = self.refusal(&task, &assignment.base) {
+            hand_over::run(&self.link, &task, token, Err(failure), Reads::default()).await?;
+            return Ok(None);
         }
-        Ok(())
+        Ok(Some(Job { task, token, weights }))
     }
 
     /// Why this worker hands back a task without starting it.
@@ -423,25 +442,21 @@ impl Agent {
         ends.or_else(|| home?.refuses(base))
     }
 
-    async fn attempt(
-        &mut self,
-        job: Job,
-        purpose: Purpose,
-    ) -> Result<(Result<Outcome, Failure>, Reads), CallError> {
-        let mut reporter = Reporter::start(self.link.clone(), job.task.id(), job.token);
-        let result = match self.runner_for(&job.task, &purpose).await {
-            Ok(runner) => {
-                let (result, runner) = attempt::run(runner, job, &mut reporter, &mut self.shutdown).await?;
-                self.warm = runner.map(|runner| Warm {
-                    runner,
-                    purpose,
-                    idle_since: Instant::now(),
-                });
-                result
-            }
-            Err(error) => Err(Failure::machine(format!("cannot start a runner: {error}"))),
-        };
-        Ok((result, reporter.finish().await))
+    /// Runs a job and hands over its result. Returns its task and token if its checkpoints are no longer needed.
+    async fn attempt(&self, job: Job, seat: Seat) -> Result<Option<(TaskId, u64)>, CallError> {
+        let (task, token) = (job.task.clone(), job.token);
+        let id = task.id();
+        let mut reporter = Reporter::start(self.link.clone(), id, token);
+        let result = attempt::run(seat, job, &mut reporter, &mut self.shutdown.clone()).await?;
+        let reads = reporter.finish().await;
+        tracing::info!(
+            task = id.0.short(),
+            token,
+            ?reads,
+            "what the attempt read from the base"
+        );
+        let committed = hand_over::run(&self.link, &task, token, result, reads).await?;
+        Ok((committed && task.has_checkpoints()).then_some((id, token)))
     }
 
     /// The warm runner if it can be reused, otherwise a new one. A trainer does every task, so a build changes programs only once.

@@ -94,8 +94,8 @@ pub(crate) fn quantise_model(model: &[u8], sample: &[Vec<Array>]) -> anyhow::Res
     on_sample("quantise_model", sample, &[("model", model)])
 }
 
-/// A user's model in float16.
-pub(crate) fn halve_model(model: &[u8]) -> anyhow::Result<Vec<u8>> {
+/// A user's model, or the body of a package, in float16.
+pub fn halve_model(model: &[u8]) -> anyhow::Result<Vec<u8>> {
     run("halve_model", &[""; 0], &[("model", model)])
 }
 

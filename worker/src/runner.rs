@@ -19,23 +19,32 @@ use imgcalc_data::{Base, Cache, dataset};
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::dataset::manifest_key;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task};
-use inbox::Ending;
+use inbox::{Ending, Received};
 use protocol::{Event, Job};
+use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Default time limit for each measurement of a profile. It is short because a design space has thousands of formats.
 pub const MEASURE_LIMIT: Duration = Duration::from_millis(250);
 
+/// A seat's thread has the stack of a main thread, because it runs backward passes itself.
+const SEAT_STACK_BYTES: usize = 8 << 20;
+
 /// The stages of a runner's program, with what they keep between tasks.
-pub trait Stages: Sized {
+pub trait Stages: Sized + 'static {
     /// Trains the students of predictions.
     const LEARN: Option<Learn> = None;
 
     fn open(options: &Options) -> Result<Self, Failure>;
+    /// For the jobs of one seat, which run beside those of others.
+    fn open_seat(options: &Options) -> Result<Self, Failure> {
+        Self::open(options)
+    }
     fn base(&self) -> &Base;
     fn run(&mut self, task: &Task, attempt: Attempt, observer: &mut dyn Observer)
     -> Result<Outcome, Failure>;
@@ -94,12 +103,39 @@ pub fn run<S: Stages>(options: Options) -> io::Result<()> {
         crate::onnx_runtime::require_gpu();
     }
     crate::onnx_runtime::set_gpus((0..=u8::MAX).take(options.devices.into()).collect());
-    let inbox = inbox::open();
+    let options = Arc::new(options);
+    let of_seats = options.clone();
+    // A seat keeps its thread, because libtorch keeps cuDNN's plans for each thread.
+    let mut seats: BTreeMap<u8, Sender<Received>> = BTreeMap::new();
+    let inbox = inbox::open(move |seat, received| {
+        let jobs = seats.entry(seat).or_insert_with(|| {
+            let (sender, jobs) = channel();
+            let options = of_seats.clone();
+            let thread = std::thread::Builder::new().stack_size(SEAT_STACK_BYTES);
+            // Without a thread, the job cannot be sent below.
+            let _ = thread.spawn(move || serve::<S>(&options, Some(seat), jobs));
+            sender
+        });
+        if jobs.send(received).is_err() {
+            let _ = Event::Failed(Failure::machine("the runner cannot start a thread")).send(Some(seat));
+        }
+    });
+    serve::<S>(&options, None, inbox)
+}
+
+/// Executes the jobs of a seat, or those that run alone.
+fn serve<S: Stages>(options: &Options, seat: Option<u8>, inbox: Receiver<Received>) -> io::Result<()> {
     let mut context: Option<S> = None;
     let mut job_context = JobContext::default();
     for received in inbox {
         let result = match received {
-            Ok((job, ending)) => attempt(&options, &mut context, &mut job_context, &job, ending),
+            Ok((job, ending)) => attempt(
+                options,
+                &mut context,
+                &mut job_context,
+                &job,
+                Reporter { ending, seat },
+            ),
             Err(bad) => Err(Failure::application(format!(
                 "the runner cannot read a request: {bad}"
             ))),
@@ -107,7 +143,7 @@ pub fn run<S: Stages>(options: Options) -> io::Result<()> {
         if let Err(failure) = &result {
             tracing::debug!(%failure, "a job failed");
         }
-        protocol::write_line(&mut io::stdout().lock(), &Event::from(result))?;
+        Event::from(result).send(seat)?;
     }
     Ok(())
 }
@@ -117,25 +153,26 @@ fn attempt<S: Stages>(
     context: &mut Option<S>,
     job_context: &mut JobContext,
     job: &Job,
-    ending: Arc<Ending>,
+    mut observer: Reporter,
 ) -> Result<Outcome, Failure> {
     if let Some(why) = &options.unfit {
         return Err(Failure::machine(why));
     }
     let result = guarded(|| {
-        let mut observer = Reporter { ending };
+        let seat = observer.seat;
         if let Some(task) = JobTask::of(&job.task) {
             let resources = Resources {
                 threads: options.threads,
                 gpus: usize::from(crate::hardware::uses_gpu()) * usize::from(options.devices),
                 learn: S::LEARN,
             };
-            return meter::run(Reads::default, &job.task, || {
+            return meter::run(Reads::default, &job.task, seat, || {
                 job_context.run(task, job.token, resources, &mut observer)
             });
         }
         let context = match context {
             Some(context) => context,
+            None if seat.is_some() => context.insert(S::open_seat(options)?),
             None => context.insert(S::open(options)?),
         };
         let attempt = Attempt {
@@ -146,6 +183,7 @@ fn attempt<S: Stages>(
         let result = meter::run(
             || base.reads(),
             &job.task,
+            seat,
             || context.run(&job.task, attempt, &mut observer),
         );
         let result = result.and_then(|mut outcome| {
@@ -206,12 +244,13 @@ pub(crate) fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, String> {
 
 struct Reporter {
     ending: Arc<Ending>,
+    seat: Option<u8>,
 }
 
 impl Observer for Reporter {
     fn progress(&mut self, progress: &Progress) {
         // If the agent is gone, stdin is closed too, which makes this process exit.
-        let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Progress(*progress));
+        let _ = Event::Progress(*progress).send(self.seat);
     }
 
     fn should_stop(&self) -> bool {

@@ -150,17 +150,22 @@ fn parts_done(view: &BuildView, plan: &Plan) -> BTreeMap<TaskId, PartDone> {
             return None;
         };
         let worker = &leased.attempts.last()?.worker;
-        let progress = view
-            .running
-            .iter()
-            .find(|running| running.worker == *worker)?
-            .progress?;
+        let of_worker = Vec::from_iter(view.running.iter().filter(|running| running.worker == *worker));
+        let progress = match of_worker[..] {
+            [only] => only,
+            _ => of_worker
+                .iter()
+                .find(|running| running.what == task.to_string())?,
+        }
+        .progress?;
         let before = task.range.map_or(0, |range| range.after);
         let epochs = f64::from(progress.epoch.saturating_sub(before))
             + progress.step as f64 / progress.steps.max(1) as f64;
         let done = PartDone {
             share: (epochs / f64::from(task.until().saturating_sub(before))).min(1.0),
-            seconds: epochs * f64::from(task.images.train) / progress.images_per_second,
+            seconds: epochs * f64::from(task.images.train)
+                / progress.images_per_second
+                / of_worker.len() as f64,
         };
         done.seconds.is_finite().then_some((leased.task, done))
     };
@@ -176,7 +181,9 @@ fn workers(view: &BuildView, plan: &Plan) -> usize {
     );
     // Workers that are idle now will get later tasks. The two searches of a confirmation use two.
     let planned = view.build.workers().max(if plan.confirm.is_over { 1 } else { 2 });
-    view.running.len().max(known.len().min(planned))
+    // A worker may run several trainings side by side.
+    let working = BTreeSet::from_iter(view.running.iter().map(|running| &running.worker));
+    working.len().max(known.len().min(planned))
 }
 
 /// Names the coordinators that the leader does not hear, and says how many more may fail.

@@ -16,7 +16,7 @@ use super::core::Core;
 use crate::ledger::{BuildPhase, Fleet, Machine};
 use crate::view::allocation_of;
 use imgcalc_planning::build::BuildId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Interval between two charges, in ms.
@@ -146,7 +146,12 @@ impl Core {
         let paused = self.in_short_pause(now_ms);
         let last_builds = self.bill.fleet.last_builds.clone();
         let mut working: BTreeMap<&str, Vec<&BuildId>> = BTreeMap::new();
+        // Attempts that run side by side belong to one build, which pays for their worker once.
+        let mut seen = BTreeSet::new();
         for (_, held) in self.workers.held.iter() {
+            if !seen.insert((&held.worker.name, held.worker.process, &held.build)) {
+                continue;
+            }
             for worker in held.lenders.iter().chain([&held.worker.name]) {
                 working
                     .entry(allocation_of(worker))

@@ -74,7 +74,7 @@ impl Core {
     fn situation<'a>(&'a self, id: &BuildId, build: &'a Build, now_ms: u64) -> Situation<'a> {
         let agenda = self.agendas.get(id);
         let running = self.workers.held.iter().filter_map(|(_, held)| {
-            let so_far_ms = self.ran_until_ms(held, now_ms).saturating_sub(held.started_at_ms);
+            let so_far_ms = self.attempt(held).own_ms(self.ran_until_ms(held, now_ms));
             Some((agenda?.task(&held.task)?, so_far_ms as f64 / 1e3))
         });
         let running: Vec<_> = running.collect();
@@ -87,8 +87,11 @@ impl Core {
         let records = open.filter_map(|planned| self.state.tasks().get(&planned.id));
         let interrupted_ms: u64 = records
             .flat_map(|record| &record.attempts)
-            .filter_map(|attempt| attempt.failed_at_ms?.checked_sub(attempt.started_at_ms))
+            .filter_map(|attempt| Some(attempt.own_ms(attempt.failed_at_ms?)))
             .sum();
+        // Attempts that share a worker stop together.
+        let workers = BTreeSet::from_iter(self.attempts_of(id).map(|held| &held.worker.name)).len();
+        let attempts_of_worker = self.workers.held.count_of(id).max(1) as f64 / workers.max(1) as f64;
         Situation {
             build,
             results: &self.state,
@@ -97,7 +100,7 @@ impl Core {
             running,
             ready,
             interrupted_seconds: interrupted_ms as f64 / 1e3,
-            stop_seconds: self.terms.heartbeat.as_secs_f64(),
+            stop_seconds: self.terms.heartbeat.as_secs_f64() / attempts_of_worker,
         }
     }
 

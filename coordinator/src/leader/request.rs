@@ -64,6 +64,8 @@ pub struct WorkerFacts {
     pub versions: Versions,
     /// `None` if no other worker can use its GPU.
     pub gpu: Option<SharedGpu>,
+    /// The most trainings that it runs side by side.
+    pub seats: usize,
 }
 
 /// Answer to a worker that asks for work.
@@ -105,6 +107,8 @@ pub struct Lease {
     pub weights: Option<ObjectRef>,
     /// The names of the other workers' GPUs that it may use.
     pub lent_gpus: Vec<String>,
+    /// Further trainings that the worker runs at the same time.
+    pub beside: Vec<Lease>,
 }
 
 /// A worker's report on a running attempt.

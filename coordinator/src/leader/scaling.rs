@@ -55,7 +55,7 @@ impl Core {
         let held = self.workers.held.iter().map(|(_, held)| held);
         let running = held.flat_map(|held| {
             let workers = held.lenders.iter().chain([&held.worker.name]);
-            workers.map(move |worker| (worker, held.so_far(now_ms)))
+            workers.map(move |worker| (worker, Duration::from_millis(self.attempt(held).own_ms(now_ms))))
         });
         let ended = self.state.worked_ms().iter();
         let ended = ended.map(|(worker, ms)| (worker, Duration::from_millis(*ms)));
@@ -292,6 +292,7 @@ pub(super) mod tests {
             temporary,
             versions: imgcalc_shared::task::Versions::current().clone(),
             gpu: None,
+            seats: 1,
         }
     }
 

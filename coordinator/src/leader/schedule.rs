@@ -133,7 +133,7 @@ impl Core {
     }
 
     /// Whether a release runs the version that a task of a build has.
-    fn runs(&self, versions: &Versions, build: &BuildId, planned: &Planned) -> bool {
+    pub(super) fn runs(&self, versions: &Versions, build: &BuildId, planned: &Planned) -> bool {
         versions.takes(&planned.task, self.version(build, planned))
     }
 
@@ -208,8 +208,21 @@ impl Core {
                 (build.clone(), task.clone(), names[placed.worker].clone(), lenders)
             })
             .collect();
+        let mut leases = Vec::new();
         for (build, task, worker, lenders) in granted {
-            self.grant(build, task, &worker, lenders, now_ms);
+            let lease = self.grant(build, task, &worker, (&lenders, Vec::new()), now_ms);
+            leases.extend(lease.map(|lease| (worker, lenders, lease)));
+        }
+        for (worker, lenders, mut lease) in leases {
+            self.fill_seats(&worker, &mut lease, now_ms);
+            if let Some(question) = self.workers.take_question(&worker) {
+                self.reply(question.reply, Ok(WorkReply::Lease(Box::new(lease))));
+            }
+            for lender in &lenders {
+                if let Some(question) = self.workers.take_question(lender) {
+                    self.reply(question.reply, Ok(WorkReply::Lending));
+                }
+            }
         }
     }
 
@@ -353,10 +366,16 @@ impl Core {
         !narrow.is_empty()
     }
 
-    fn grant(&mut self, build: BuildId, task: Task, worker: &str, lenders: Vec<String>, now_ms: u64) {
-        let Some(known) = self.workers.known.get(worker) else {
-            return;
-        };
+    /// Leases a task to a worker, with the GPUs of `lenders`, or `beside` tasks that it has just got.
+    pub(super) fn grant(
+        &mut self,
+        build: BuildId,
+        task: Task,
+        worker: &str,
+        (lenders, beside): (&[String], Vec<TaskId>),
+        now_ms: u64,
+    ) -> Option<Lease> {
+        let known = self.workers.known.get(worker)?;
         let command = Command::Lease {
             task: Box::new(task.clone()),
             build: build.clone(),
@@ -364,11 +383,12 @@ impl Core {
             process: known.facts.id.process,
             machine: known.facts.machine.to_string(),
             sequence: known.asking.as_ref().map_or(0, |question| question.sequence),
-            lenders: lenders.clone(),
+            lenders: lenders.into(),
+            beside,
             at_ms: now_ms,
         };
         let Effect::Leased { task: id, token } = self.propose(command) else {
-            return;
+            return None;
         };
         let base = self.state.builds()[&build].build.base().into();
         let gpu_of = |lender: &String| {
@@ -385,6 +405,7 @@ impl Core {
         };
         let lease = Lease {
             lent_gpus: lenders.iter().filter_map(gpu_of).collect(),
+            beside: Vec::new(),
             id,
             weights: self.first_weights(&task),
             task,
@@ -396,14 +417,7 @@ impl Core {
         if let Some((token, held)) = Held::of(id, &self.state.tasks()[&id], now_ms) {
             self.workers.held.insert(token, held);
         }
-        if let Some(question) = self.workers.take_question(worker) {
-            self.reply(question.reply, Ok(WorkReply::Lease(Box::new(lease))));
-        }
-        for lender in &lenders {
-            if let Some(question) = self.workers.take_question(lender) {
-                self.reply(question.reply, Ok(WorkReply::Lending));
-            }
-        }
+        Some(lease)
     }
 
     fn first_weights(&self, task: &Task) -> Option<ObjectRef> {

@@ -3,7 +3,7 @@
 use super::bill::{CHARGE_MS, Charge};
 use super::core::Core;
 use super::held::Held;
-use crate::ledger::{Command, Reading};
+use crate::ledger::{Attempt, Command, Reading};
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::BuildId;
 
@@ -27,6 +27,14 @@ impl Core {
         now_ms.min(held.alive_at_ms + 2 * self.terms.heartbeat.as_millis() as u64)
     }
 
+    /// The ledger's record of a running attempt.
+    pub(super) fn attempt(&self, held: &Held) -> &Attempt {
+        self.state.tasks()[&held.task]
+            .attempts
+            .last()
+            .expect("a leased task has an attempt")
+    }
+
     pub(super) fn attempts_of(&self, id: &BuildId) -> impl Iterator<Item = &Held> {
         self.workers
             .held
@@ -39,7 +47,10 @@ impl Core {
     pub(super) fn spending(&self, id: &BuildId, now_ms: u64) -> Spending {
         let mut account = self.state.account(id);
         for held in self.attempts_of(id) {
-            account.add(held.started_at_ms, self.ran_until_ms(held, now_ms), &held.lenders);
+            account.add(
+                held.started_at_ms,
+                self.attempt(held).charged_ms(self.ran_until_ms(held, now_ms)),
+            );
         }
         account.reading.money += self.bill.unrecorded(id, now_ms);
         account.reading.price = self.bill.price.or(account.reading.price);
@@ -56,8 +67,8 @@ impl Core {
         for held in self.attempts_of(id) {
             account.add(
                 held.started_at_ms,
-                held.alive_at_ms.min(account.reading.at_ms),
-                &held.lenders,
+                self.attempt(held)
+                    .charged_ms(held.alive_at_ms.min(account.reading.at_ms)),
             );
         }
         self.state.spending_with(id, account)

@@ -84,6 +84,9 @@ pub enum Command {
         /// The workers whose GPUs it uses too.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         lenders: Vec<String>,
+        /// The running tasks with which it shares the worker's GPU.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        beside: Vec<TaskId>,
         at_ms: u64,
     },
     /// Commits the result of an attempt.
@@ -130,6 +133,7 @@ impl Command {
                 let latest = records.iter().map(|record| record.task.release()).max();
                 latest.map_or(FIRST_FORMAT, Release::ledger_format)
             }
+            Command::Lease { beside, .. } if !beside.is_empty() => Release::V0_7.ledger_format(),
             Command::Lease { lenders, .. } if !lenders.is_empty() => Release::V0_6.ledger_format(),
             Command::Direct { .. }
             | Command::Retry { .. }

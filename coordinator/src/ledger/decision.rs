@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// The highest format of the ledger that this release reads. It is the version of log entries, snapshots and backups.
 /// A group uses a format once all of its peers read it.
-pub const FORMAT: u32 = Release::V0_6.ledger_format();
+pub const FORMAT: u32 = Release::V0_7.ledger_format();
 /// The format of a new ledger, until its first [`Command::Upgrade`].
 pub const FIRST_FORMAT: u32 = 1;
 

@@ -7,10 +7,12 @@ mod fleet;
 mod jobs;
 mod maintenance;
 mod record;
+mod sharing;
 
 pub use account::{Account, Reading};
 pub use fleet::{Fleet, Machine, RentedPool};
 pub use record::{Attempt, TaskRecord, TaskState};
+pub use sharing::Sharing;
 
 use super::{Command, Decision, Effect, Ending, FIRST_FORMAT, Logged, Record};
 use imgcalc_planning::any_build::AnyBuild;
@@ -278,6 +280,7 @@ impl State {
                     machine,
                     sequence,
                     lenders,
+                    beside,
                     at_ms,
                 },
                 Decision::Lease { task: id, token },
@@ -290,6 +293,7 @@ impl State {
                     build: build.clone(),
                     sequence: *sequence,
                     lenders: lenders.clone(),
+                    sharing: Sharing::new(beside, *at_ms),
                     started_at_ms: *at_ms,
                     failure: None,
                     failed_at_ms: None,
@@ -390,10 +394,11 @@ impl State {
         if record.state != TaskState::Open {
             return refused(format!("{task} is leased or abandoned"));
         }
-        let token = attempt.token;
+        let (token, at_ms) = (attempt.token, attempt.started_at_ms);
         self.token = token;
         record.state = TaskState::Leased;
         record.attempts.push(attempt);
+        self.tell_neighbours(&id, at_ms, |beside| beside.push(id));
         Effect::Leased { task: id, token }
     }
 
@@ -473,17 +478,25 @@ impl State {
 fn took(attempts: &[Attempt], token: u64, until_ms: u64) -> Option<(BuildId, MachineTime)> {
     let last = attempts.iter().find(|attempt| attempt.token == token)?;
     let of_build = attempts.iter().filter(|attempt| attempt.build == last.build);
-    let mut lent_ms = 0;
+    let (mut lent_ms, mut shared_ms) = (0, 0);
     let spans = of_build.filter_map(|attempt| {
         let until = match attempt.token == token {
             true => until_ms,
             false => attempt.failed_at_ms?,
         };
         lent_ms += attempt.lenders.len() as u64 * until.saturating_sub(attempt.started_at_ms);
+        shared_ms += attempt.shared_ms(until);
         Some((attempt.started_at_ms, until))
     });
     let spans = spans.collect();
-    Some((last.build.clone(), MachineTime { spans, lent_ms }))
+    Some((
+        last.build.clone(),
+        MachineTime {
+            spans,
+            lent_ms,
+            shared_ms,
+        },
+    ))
 }
 
 fn refused(reason: String) -> Effect {

@@ -107,6 +107,7 @@ fn lease(build: &Build, task: &Task, worker: &str) -> Command {
         machine: "h".into(),
         sequence: 0,
         lenders: Vec::new(),
+        beside: Vec::new(),
         at_ms: 1,
     }
 }
@@ -197,6 +198,7 @@ fn a_late_result_is_accepted_while_its_task_has_none_and_never_replaces_another(
         machine: "h".into(),
         sequence: 0,
         lenders: Vec::new(),
+        beside: Vec::new(),
         at_ms: 2,
     };
     let complete = |token| Command::Complete {

@@ -171,6 +171,7 @@ fn lease(nodes: &mut [Node<SimulatedDisk>], leader: usize) -> Lease {
         base: None,
         temporary: false,
         gpu: None,
+        seats: 1,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     let register = Request::Register { worker: facts, reply };

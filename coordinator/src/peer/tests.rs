@@ -93,6 +93,7 @@ async fn register(leader: &Peer, name: &str, machine: &str) {
         base: None,
         temporary: false,
         gpu: None,
+        seats: 1,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await.unwrap();

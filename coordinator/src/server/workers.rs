@@ -46,6 +46,18 @@ impl Service {
     }
 }
 
+fn assignment(lease: crate::leader::Lease) -> Assignment {
+    Assignment {
+        task_json: to_wire(&lease.task),
+        token: lease.token,
+        base: lease.base,
+        build: lease.build.0,
+        task: lease.id.to_string(),
+        weights_json: lease.weights.as_ref().map(to_wire),
+        lent_gpus: lease.lent_gpus,
+    }
+}
+
 #[tonic::async_trait]
 impl Workers for Service {
     type ProgressStream = ReceiverStream<Result<Directive, Status>>;
@@ -62,6 +74,7 @@ impl Workers for Service {
             temporary,
             versions,
             gpu,
+            seats,
         } = request.into_inner();
         if protocol != PROTOCOL {
             let message = format!(
@@ -97,6 +110,7 @@ impl Workers for Service {
             hardware: hardware.into(),
             base: base.map(Into::into),
             temporary,
+            seats: seats.max(1) as usize,
             gpu: gpu.map(|gpu| SharedGpu {
                 group: gpu.group.into(),
                 name: gpu.name.into(),
@@ -142,21 +156,11 @@ impl Workers for Service {
                 drain: true,
                 ..LeaseReply::default()
             },
-            WorkReply::Lease(lease) => {
-                let assignment = Assignment {
-                    task_json: to_wire(&lease.task),
-                    token: lease.token,
-                    base: lease.base,
-                    build: lease.build.0,
-                    task: lease.id.to_string(),
-                    weights_json: lease.weights.as_ref().map(to_wire),
-                    lent_gpus: lease.lent_gpus,
-                };
-                LeaseReply {
-                    assignment: Some(assignment),
-                    ..LeaseReply::default()
-                }
-            }
+            WorkReply::Lease(mut lease) => LeaseReply {
+                beside: lease.beside.drain(..).map(assignment).collect(),
+                assignment: Some(assignment(*lease)),
+                ..LeaseReply::default()
+            },
         };
         Ok(Response::new(reply))
     }

@@ -248,6 +248,7 @@ impl World {
                 base: None,
                 temporary: false,
                 gpu: None,
+                seats: 1,
                 versions,
             }),
             Phase::Idle if worker.drained => {

@@ -1,9 +1,13 @@
 //! The sizes of a net's batches. On a GPU, each new shape plans all convolutions, and ONNX Runtime keeps eight plans for each.
 
-/// Larger batches gain nothing on a CPU, and little on a GPU.
-pub const BATCH_MAX: usize = 32;
+use imgcalc_shared::serving::Serving;
+
+/// Larger batches gain nothing on a CPU. Models, detectors and students get no more on a GPU either.
+pub const BATCH_MAX: usize = Serving::BATCH_MAX as usize;
+/// A batch of one of our classifiers on a GPU has at most this many values: 256 pictures of 224×224 pixels.
+const GPU_VALUES_MAX: usize = 256 * 3 * 224 * 224;
 /// The sizes below a net's largest on a GPU.
-const SMALLER: [usize; 3] = [1, 4, 16];
+const SMALLER: [usize; 4] = [1, 4, 16, 64];
 /// On a CPU, a batch has about this many values, whose activations stay in the cache.
 pub(crate) const CACHED_VALUES: usize = 1 << 17;
 
@@ -21,6 +25,11 @@ pub enum Batches {
 }
 
 impl Batches {
+    /// For one of our classifiers on a GPU, with so many values in an image. Launching its kernels takes as long as computing hundreds.
+    pub(crate) fn of_gpu(values: usize) -> Batches {
+        Batches::Stepped(Serving::GPU_BATCH_MAX as usize).at_most(GPU_VALUES_MAX / values.max(1))
+    }
+
     pub fn largest(self) -> usize {
         let (Batches::Free(largest)
         | Batches::Stepped(largest)

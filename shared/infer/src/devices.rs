@@ -1,6 +1,7 @@
 //! Gives each batch of one net to a device. It knows nothing of ONNX Runtime but its messages.
 //!
-//! A GPU runs one batch at a time, and the one that has been idle for longest gets the next. The CPU runs any number at once.
+//! A GPU has one batch at a time, or two if it [takes turns](Devices::with_second_turn). The one that has been idle for longest gets
+//! the next. The CPU runs any number at once.
 //!
 //! | a run fails | then |
 //! |---|---|
@@ -141,6 +142,17 @@ impl Devices {
             }
         }
         all
+    }
+
+    /// Gives each GPU a second batch at a time, which is uploaded while the first runs.
+    pub(crate) fn with_second_turn(self) -> Devices {
+        let gpus = (0..self.devices.len()).filter(|&position| self.devices[position] != Device::Cpu);
+        self.state().idle.extend(gpus);
+        self
+    }
+
+    pub(crate) fn device(&self, position: usize) -> Device {
+        self.devices[position]
     }
 
     pub(crate) fn report(&self) -> DeviceReport {

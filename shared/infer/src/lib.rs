@@ -46,6 +46,7 @@ mod predictor;
 pub mod probe;
 pub mod runtime;
 mod session;
+mod staging;
 pub mod steps;
 
 pub use devices::DeviceReport;

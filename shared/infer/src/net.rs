@@ -1,11 +1,12 @@
 //! The net of one package in ONNX Runtime: from a batch of prepared images to predictions.
 
 use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES};
-use crate::devices::{Batch, DeviceReport, Request};
+use crate::devices::{Batch, DeviceReport, Request, side_by_side};
 use crate::model::{ModelSession, check_finite, sigmoid, softmax};
 use crate::planes::{self, Planes, Prepared};
 use crate::prediction::{Prediction, Shortlist};
-use crate::session::{Session, Values};
+use crate::session::{Inputs, Session, Values};
+use crate::staging::Pinned;
 use crate::{Error, InputError};
 use imgcalc_codec::{Picture, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
@@ -15,6 +16,7 @@ use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::package::{InputType, Package};
 use imgcalc_shared::task::BatchTimes;
 use ort::value::{PrimitiveTensorElementType, Tensor};
+use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -31,6 +33,8 @@ pub struct Net {
     pub batches: Batches,
     /// See [`Net::for_tables`].
     is_for_tables: bool,
+    /// The threads that fill its batches for a GPU. Without them, the caller's thread does.
+    pub(crate) decoders: Option<Arc<ThreadPool>>,
 }
 
 #[derive(Clone, Debug)]
@@ -74,12 +78,15 @@ impl Reading {
 impl Net {
     pub(crate) fn new(session: Arc<Session>, package: Package, reading: Reading) -> Net {
         Net {
-            batches: if session.has_gpu_batches {
+            batches: if session.staging_gpu().is_some() {
+                Batches::of_gpu(package.shape().values())
+            } else if session.has_gpu_batches {
                 Batches::Stepped(BATCH_MAX)
             } else {
                 Batches::Free(CACHED_VALUES.div_ceil(package.shape().values()).min(BATCH_MAX))
             },
             is_for_tables: false,
+            decoders: None,
             body: Body::Graph(session, reading),
             package,
         }
@@ -95,6 +102,7 @@ impl Net {
         Ok(Net {
             batches: session.batch_sizes(&model, model.shrunk(model.size)),
             is_for_tables: false,
+            decoders: None,
             body: Body::Model(
                 PackagedModel {
                     session,
@@ -134,6 +142,13 @@ impl Net {
             packaged.model = model.clone();
         }
         Net { package, ..self }
+    }
+
+    /// The number of images to hand over together: a full batch, or two if one can be uploaded while the other runs. The lanes of a
+    /// table overlap anyway.
+    pub fn images_at_once(&self) -> usize {
+        let overlaps = self.session().staging_gpu().is_some() && !self.is_for_tables;
+        self.batches.largest() << usize::from(overlaps)
     }
 
     pub fn devices(&self) -> DeviceReport {
@@ -238,6 +253,16 @@ impl Net {
     }
 
     fn predict_planes(&self, images: &[Planes]) -> Result<Vec<Prediction>, Error> {
+        let batch = self.batches.largest();
+        if images.len() <= batch || self.images_at_once() == batch {
+            return self.predict_in_turn(images);
+        }
+        let (first, second) = images.split_at((images.len() / 2).next_multiple_of(batch));
+        let halves = side_by_side(&[first, second], |half| self.predict_in_turn(half));
+        Ok(halves.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
+    }
+
+    fn predict_in_turn(&self, images: &[Planes]) -> Result<Vec<Prediction>, Error> {
         let Body::Graph(session, reading) = &self.body else {
             return Err(InputError::OtherNet.into());
         };
@@ -261,7 +286,7 @@ impl Net {
     }
 
     /// A graph's input for the first of these images. Blank ones fill the batch.
-    fn inputs(&self, images: &[Planes], batch: Batch) -> Result<Values, Error> {
+    fn inputs(&self, images: &[Planes], batch: Batch) -> Result<Inputs, Error> {
         let shape = self.package.shape();
         let sides = [
             batch.computed,
@@ -269,6 +294,27 @@ impl Net {
             shape.height.into(),
             shape.width.into(),
         ];
+        if let Some(gpu) = self
+            .session()
+            .staging_gpu()
+            .filter(|_| self.package.variant.input != InputType::Float32)
+        {
+            let mut pinned = Pinned::take(gpu, sides).map_err(Error::Runtime)?;
+            let images = &images[..images.len().min(batch.taken)];
+            let (planes, blanks) = pinned.values().split_at_mut(images.len() * shape.values());
+            blanks.fill(0);
+            let write = |(out, image): (&mut [i16], &Planes)| image.write_to(out);
+            match self.decoders.as_ref().filter(|_| images.len() > 1) {
+                Some(pool) => pool.install(|| {
+                    planes
+                        .par_chunks_mut(shape.values())
+                        .zip(images)
+                        .try_for_each(write)
+                }),
+                None => planes.chunks_mut(shape.values()).zip(images).try_for_each(write),
+            }?;
+            return Ok(Inputs::Pinned(pinned));
+        }
         let mut planes = Vec::with_capacity(batch.computed * shape.values());
         for image in images.iter().take(batch.taken) {
             image.append_to(&mut planes, shape.values())?;
@@ -280,7 +326,7 @@ impl Net {
                 Tensor::from_array((sides, Vec::from_iter(planes.into_iter().map(f32::from))))?.into_dyn()
             }
         };
-        Ok(vec![("planes".into(), tensor)])
+        Ok(Inputs::Plain(vec![("planes".into(), tensor)]))
     }
 
     fn read(&self, outputs: &Values, images: usize, reading: Reading) -> Result<Vec<Prediction>, Error> {

@@ -42,6 +42,19 @@ pub(crate) enum Planes<'a> {
 }
 
 impl Planes<'_> {
+    /// Replaces whatever `out` holds. Fails unless it has room for exactly their values.
+    pub(crate) fn write_to(self, out: &mut [i16]) -> Result<(), InputError> {
+        match self {
+            Planes::Decoded(planes) if planes.len() == out.len() => out.copy_from_slice(planes),
+            Planes::Decoded(_) => return Err(InputError::OtherNet),
+            Planes::Coded(image) => {
+                out.fill(0);
+                image.planes(out)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Fails unless they have this many values.
     pub(crate) fn append_to(self, batch: &mut Vec<i16>, values: usize) -> Result<(), InputError> {
         match self {

@@ -38,7 +38,7 @@ pub struct Predictor {
 #[derive(Debug)]
 struct SharedNet {
     package: Arc<Package>,
-    /// The images in a full batch.
+    /// See [`Net::images_at_once`].
     batch: usize,
     net: Mutex<Net>,
 }
@@ -84,13 +84,17 @@ impl Predictor {
     /// So many threads decode images.
     pub fn new(steps: Steps, threads: usize) -> Result<Predictor, Error> {
         let decoders = (threads > 1).then(|| ThreadPoolBuilder::new().num_threads(threads).build());
-        let nets = steps.early.into_iter().chain([steps.last]);
+        let decoders = decoders.transpose().map_err(Error::Threads)?.map(Arc::new);
+        let nets = steps.early.into_iter().chain([steps.last]).map(|mut net| {
+            net.decoders = decoders.clone();
+            net
+        });
         Ok(Predictor {
             nets: nets.map(SharedNet::new).collect(),
             student_pictures: None,
             cascade: steps.cascade,
             audit: steps.audit,
-            decoders: decoders.transpose().map_err(Error::Threads)?.map(Arc::new),
+            decoders,
         })
     }
 
@@ -210,7 +214,7 @@ impl SharedNet {
     fn new(net: Net) -> SharedNet {
         SharedNet {
             package: Arc::new(net.package.clone()),
-            batch: net.batches.largest(),
+            batch: net.images_at_once(),
             net: Mutex::new(net),
         }
     }

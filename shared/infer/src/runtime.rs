@@ -5,9 +5,10 @@ use crate::devices::side_by_side;
 use crate::model::{ImageInput, ModelSession};
 use crate::net::{Net, Reading};
 use crate::session::{OpenSessions, Session};
+use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Model;
-use imgcalc_shared::package::{Normalisation, Package, one_convolution};
+use imgcalc_shared::package::{Normalisation, Package, Precision, one_convolution};
 use ort::environment::Environment;
 use ort::ep::CUDA;
 use ort::ep::cuda::ConvAlgorithmSearch;
@@ -24,6 +25,17 @@ pub enum Device {
     Cpu,
     /// The NVIDIA GPU with this number.
     Cuda(u8),
+}
+
+/// What a net computes with on a GPU.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Numbers {
+    /// All 32 bits, without which one of our own nets would not give the answers that were tested.
+    Exact,
+    /// A model gets TF32, as it does by default.
+    Tf32,
+    /// Tensor cores need the channels of a pixel side by side. What remains in floats gets TF32.
+    Float16,
 }
 
 #[derive(Clone, Debug)]
@@ -78,7 +90,7 @@ impl Runtime {
             searches_algorithms: false,
             sessions: Arc::default(),
         };
-        runtime.builder(device, false)?;
+        runtime.builder(device, Numbers::Exact)?;
         Ok(runtime)
     }
 
@@ -108,7 +120,7 @@ impl Runtime {
     fn check_on(&self, device: Device) -> Result<(), Error> {
         let run = || {
             let pictures = Tensor::from_array(([1, 1, 4, 4], vec![0.0_f32; 16]))?;
-            self.builder(device, false)?
+            self.builder(device, Numbers::Exact)?
                 .commit_from_memory(&one_convolution())?
                 .run(ort::inputs![pictures])?;
             Ok(())
@@ -163,9 +175,15 @@ impl Runtime {
 
     fn open_graph(&self, file: &[u8], package: Package, reading: Reading) -> Result<Net, Error> {
         let is_student = reading != Reading::AsPackaged;
-        let session = self.shared(file, ("graph", is_student), || {
+        let is_staged = !is_student && package.variant.finds == Truth::Classes;
+        let numbers = if package.variant.precision == Precision::Float16 {
+            Numbers::Float16
+        } else {
+            Numbers::Exact
+        };
+        let open = || {
             if self.devices != [Device::Cpu] {
-                match self.session(file, false, |builder| Ok(builder.with_disable_cpu_fallback()?)) {
+                match self.session(file, numbers, |builder| Ok(builder.with_disable_cpu_fallback()?)) {
                     Ok(session) => return Ok(session),
                     // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
                     Err(why) => {
@@ -173,7 +191,7 @@ impl Runtime {
                     }
                 }
             }
-            self.session(file, false, |builder| {
+            self.session(file, numbers, |builder| {
                 // A student's spinning threads would take the cores from the next step.
                 Ok(if is_student {
                     builder.with_intra_op_spinning(false)?
@@ -181,6 +199,9 @@ impl Runtime {
                     builder
                 })
             })
+        };
+        let session = self.shared(file, ("graph", is_student), || {
+            open().map(|session| if is_staged { session.staged() } else { session })
         })?;
         Ok(Net::new(session, package, reading))
     }
@@ -207,7 +228,7 @@ impl Runtime {
     }
 
     fn model_session(&self, file: &[u8]) -> Result<Session, Error> {
-        self.session(file, true, |builder| {
+        self.session(file, Numbers::Tf32, |builder| {
             // Spinning threads would take the cores from the codecs, which run between the batches.
             let builder = builder.with_intra_op_spinning(false)?;
             // A model could name any file below the working directory as one of its arrays.
@@ -235,23 +256,27 @@ impl Runtime {
     fn session(
         &self,
         file: &[u8],
-        allows_tf32: bool,
+        numbers: Numbers,
         configure: impl Fn(SessionBuilder) -> Result<SessionBuilder, Error> + Sync,
     ) -> Result<Session, Error> {
         Session::open(&self.devices, self.keeps_shape, |device| {
-            Ok(configure(self.builder(device, allows_tf32)?)?.commit_from_memory(file)?)
+            Ok(configure(self.builder(device, numbers)?)?.commit_from_memory(file)?)
         })
     }
 
-    /// A model gets TF32 on a GPU, as it does by default. With fewer digits, our own nets would not give the answers that were measured.
-    fn builder(&self, device: Device, allows_tf32: bool) -> Result<SessionBuilder, Error> {
-        let builder = ort::session::Session::builder(&self.environment)?.with_intra_threads(self.threads)?;
+    fn builder(&self, device: Device, numbers: Numbers) -> Result<SessionBuilder, Error> {
+        let builder = ort::session::Session::builder(&self.environment)?
+            .with_intra_threads(self.threads)?
+            // After a run, its threads would spin for tens of milliseconds, and slow down every other net.
+            .with_config_entry("session.force_spinning_stop", "1")?;
         let Device::Cuda(number) = device else {
             return Ok(builder);
         };
         let cuda = CUDA::default()
             .with_device_id(number.into())
-            .with_tf32(allows_tf32);
+            .with_tf32(numbers != Numbers::Exact)
+            .with_prefer_nhwc(numbers == Numbers::Float16 && std::env::var_os("X_NCHW").is_none())
+            .with_fuse_conv_bias(std::env::var_os("X_FUSE").is_some());
         let cuda = if self.searches_algorithms {
             cuda
         } else {

@@ -14,10 +14,25 @@ use ort::value::DynValue;
 
 use crate::batches::Batches;
 use crate::devices::{Batch, DeviceReport, Devices, Request, side_by_side};
+use crate::staging::Pinned;
 use crate::{Device, Error};
 
 /// The inputs or the outputs of a run, with their names.
 pub(crate) type Values = Vec<(String, DynValue)>;
+
+/// What a net gets in one run.
+pub(crate) enum Inputs {
+    /// In main memory.
+    Plain(Values),
+    /// The planes of one of our own nets, for a session that [stages](Session::staging_gpu) them.
+    Pinned(Pinned),
+}
+
+impl From<Values> for Inputs {
+    fn from(values: Values) -> Inputs {
+        Inputs::Plain(values)
+    }
+}
 
 thread_local! {
     static NET_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
@@ -28,6 +43,8 @@ pub(crate) struct Session {
     /// For each device; `None` if the net could not be opened there.
     opened: Vec<Option<ort::session::Session>>,
     devices: Devices,
+    /// For each device, held during a run on a GPU. Empty unless its inputs are staged.
+    running: Vec<Mutex<()>>,
     pub(crate) has_gpu_batches: bool,
 }
 
@@ -66,8 +83,32 @@ impl Session {
         Ok(Session {
             devices: Devices::new(devices.iter().copied().zip(reasons).collect()),
             opened: results.into_iter().map(Result::ok).collect(),
+            running: Vec::new(),
             has_gpu_batches,
         })
+    }
+
+    /// The same session for inputs that are uploaded beforehand, if it is on GPUs.
+    pub(crate) fn staged(self) -> Session {
+        if self.devices.device(0) == Device::Cpu {
+            return self;
+        }
+        Session {
+            running: self.opened.iter().map(|_| Mutex::new(())).collect(),
+            devices: self.devices.with_second_turn(),
+            ..self
+        }
+    }
+
+    /// A GPU through which pinned memory can be had; `None` unless its inputs are staged.
+    pub(crate) fn staging_gpu(&self) -> Option<u8> {
+        if self.running.is_empty() {
+            return None;
+        }
+        match self.devices().used.first()? {
+            Device::Cuda(number) => Some(*number),
+            Device::Cpu => None,
+        }
     }
 
     /// For facts about the file.
@@ -86,17 +127,19 @@ impl Session {
     }
 
     /// The outputs for the first images of a request.
-    pub(crate) fn run(
+    pub(crate) fn run<I: Into<Inputs>>(
         &self,
         request: Request,
-        inputs: impl Fn(Batch) -> Result<Values, Error>,
+        inputs: impl Fn(Batch) -> Result<I, Error>,
     ) -> Result<(Values, Batch), Error> {
-        let run = |position: usize, inputs: &Values| self.run_on(position, inputs);
+        let run = |position: usize, inputs: &Inputs| self.run_on(position, inputs);
         // Making the inputs may decode them.
         let making = Cell::new(Duration::ZERO);
         let inputs = |batch: Batch| {
             let start = Instant::now();
-            inputs(batch).inspect(|_| making.update(|time| time + start.elapsed()))
+            inputs(batch)
+                .map(I::into)
+                .inspect(|_| making.update(|time| time + start.elapsed()))
         };
         let result = as_net_time(|| self.devices.run(request, inputs, run));
         NET_TIME.set(NET_TIME.get().saturating_sub(making.get()));
@@ -104,18 +147,43 @@ impl Session {
     }
 
     /// See [`Devices::warm_up`].
-    pub(crate) fn warm_up(
+    pub(crate) fn warm_up<I: Into<Inputs>>(
         &self,
         request: Request,
-        inputs: impl Fn(Batch) -> Result<Values, Error> + Sync,
+        inputs: impl Fn(Batch) -> Result<I, Error> + Sync,
     ) -> bool {
-        let run = |position: usize, inputs: &Values| self.run_on(position, inputs);
-        as_net_time(|| self.devices.warm_up(request, inputs, run))
+        let run = |position: usize, inputs: &Inputs| self.run_on(position, inputs);
+        as_net_time(|| {
+            self.devices
+                .warm_up(request, |batch| inputs(batch).map(I::into), run)
+        })
     }
 
-    fn run_on(&self, position: usize, inputs: &Values) -> Result<Values, String> {
+    fn run_on(&self, position: usize, inputs: &Inputs) -> Result<Values, String> {
         let session = self.opened[position].as_ref().ok_or("the net is not open")?;
-        run(session, inputs).map_err(|why| why.to_string())
+        let alone = || {
+            self.running
+                .get(position)
+                .map(|lock| lock.lock().unwrap_or_else(PoisonError::into_inner))
+        };
+        let outputs = match (inputs, self.devices.device(position)) {
+            (Inputs::Plain(values), _) => {
+                let _alone = alone();
+                run(
+                    session,
+                    &Vec::from_iter(values.iter().map(|(name, value)| (name.as_str(), value.ptr()))),
+                )
+            }
+            (Inputs::Pinned(planes), Device::Cuda(gpu)) => {
+                let mut uploaded = planes.upload(gpu)?;
+                let _alone = alone();
+                uploaded
+                    .tensor()
+                    .and_then(|tensor| run(session, &[("planes", tensor.ptr())]))
+            }
+            (Inputs::Pinned(_), Device::Cpu) => return Err("the CPU takes no staged input".into()),
+        };
+        outputs.map_err(|why| why.to_string())
     }
 }
 
@@ -138,19 +206,16 @@ impl OpenSessions {
 
 /// Like ort's own `run`, which needs the session for itself, because concurrent runs have crashed on GPUs.
 #[allow(unsafe_code)] // one call of ONNX Runtime's C API
-fn run(session: &ort::session::Session, inputs: &Values) -> ort::Result<Values> {
+fn run(session: &ort::session::Session, inputs: &[(&str, *const ort::sys::OrtValue)]) -> ort::Result<Values> {
     let names = Vec::from_iter(session.outputs().iter().map(|output| output.name()));
-    let all_names = inputs
-        .iter()
-        .map(|(name, _)| &**name)
-        .chain(names.iter().copied());
+    let all_names = inputs.iter().map(|(name, _)| *name).chain(names.iter().copied());
     let texts: Vec<CString> = all_names.map(CString::new).collect::<Result<_, _>>()?;
     let pointers = Vec::from_iter(texts.iter().map(|text| text.as_ptr()));
     let (input_names, output_names) = pointers.split_at(inputs.len());
-    let values = Vec::from_iter(inputs.iter().map(|(_, value)| value.ptr()));
+    let values = Vec::from_iter(inputs.iter().map(|(_, value)| *value));
     let mut outputs = vec![ptr::null_mut(); names.len()];
-    // SAFETY: each list has the length that is passed, and outlives the call. ONNX Runtime allows concurrent runs of a session on the
-    // CPU, and `Devices` gives a GPU one run at a time.
+    // SAFETY: each list has the length that is passed, and outlives the call with its values. ONNX Runtime allows concurrent runs of a
+    // session on the CPU, and a GPU gets one run at a time.
     unsafe {
         ort::Error::result_from_status((ort::api().Run)(
             session.ptr().cast_mut(),

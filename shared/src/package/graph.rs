@@ -1,12 +1,15 @@
 //! A graph under construction: every operation gives its result a new name.
 
-use super::onnx::{Attribute, FLOAT, Graph, INT64, Node, Tensor, ValueInfo};
+use super::onnx::{Attribute, FLOAT, FLOAT16, Graph, INT64, Node, Tensor, ValueInfo};
+use half::f16;
 use prost::Message;
 
 pub(super) struct Builder {
     graph: Graph,
     /// Keeps its names apart from those in the other parts of a package.
     prefix: &'static str,
+    /// Whether its arrays of floats have 16 bits.
+    pub(super) is_float16: bool,
 }
 
 impl Builder {
@@ -14,6 +17,7 @@ impl Builder {
         Builder {
             graph: Graph::default(),
             prefix,
+            is_float16: false,
         }
     }
 
@@ -48,8 +52,20 @@ impl Builder {
 
     /// Adds an array of floats and returns its name.
     pub(super) fn floats(&mut self, name: &str, dims: &[i64], numbers: &[f32]) -> String {
+        if self.is_float16 {
+            let bytes = numbers
+                .iter()
+                .flat_map(|number| f16::from_f32(*number).to_le_bytes());
+            return self.constant(name, FLOAT16, dims, bytes.collect());
+        }
         let bytes = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
         self.constant(name, FLOAT, dims, bytes)
+    }
+
+    /// Converts a value to the type of its arrays of floats.
+    pub(super) fn cast(&mut self, value: &str) -> String {
+        let to = if self.is_float16 { FLOAT16 } else { FLOAT };
+        self.add("Cast", &[value], &[Attribute::int("to", to.into())])
     }
 
     /// Adds a list of integers, such as a shape, and returns its name.

@@ -2,9 +2,9 @@
 
 use super::graph::Builder;
 use super::onnx::{Attribute, Contents, FLOAT, INT16, Model, ValueInfo};
-use super::{DetectorHeads, InputMap, InputType, Package, Values, strip_inverse};
+use super::{DetectorHeads, InputMap, InputType, Package, Precision, Values, strip_inverse};
 use crate::dataset::Truth;
-use crate::net::{Activation, Layer, Window};
+use crate::net::{Activation, Convolution, Layer, Window};
 use prost::Message;
 
 fn sides(package: &Package) -> [i64; 3] {
@@ -15,13 +15,29 @@ fn sides(package: &Package) -> [i64; 3] {
 /// An ONNX file that goes from `pictures` to `logits`, or to a detector's `features`.
 pub(super) fn body(package: &Package, layers: &[Layer], values: Values<'_>) -> Result<Vec<u8>, String> {
     let (mut writer, sides) = (Writer::new("body", values), sides(package));
-    let result = writer.layers(layers, "pictures".into(), sides[0])?;
+    let is_float16 = package.variant.precision == Precision::Float16;
+    writer.graph.is_float16 = is_float16;
+    let pictures = if is_float16 {
+        writer.graph.cast("pictures")
+    } else {
+        "pictures".into()
+    };
+    let result = writer.layers(layers, pictures, sides[0])?;
     let output = if package.variant.finds == Truth::Classes {
         "logits"
     } else {
         "features"
     };
-    writer.graph.add_as(output, "Identity", &[&result.name], &[]);
+    if is_float16 {
+        writer.graph.add_as(
+            output,
+            "Cast",
+            &[&result.name],
+            &[Attribute::int("to", FLOAT.into())],
+        );
+    } else {
+        writer.graph.add_as(output, "Identity", &[&result.name], &[]);
+    }
     let input = ValueInfo::of_images("pictures", FLOAT, &sides);
     let graph = writer
         .graph
@@ -37,6 +53,9 @@ pub(super) fn graph(
     heads: Option<&DetectorHeads>,
 ) -> Result<Vec<u8>, String> {
     let (mut writer, sides) = (Writer::new("input", &|_| None), sides(package));
+    // Standardised coefficients may leave the range of float16. A body in float16 takes either type.
+    writer.graph.is_float16 =
+        package.variant.precision == Precision::Float16 && matches!(input, InputMap::Picture { .. });
     let pictures = writer.input("planes", sides, input);
     writer.graph.add_as("pictures", "Identity", &[&pictures], &[]);
 
@@ -111,7 +130,7 @@ impl<'a> Writer<'a> {
 
     fn input(&mut self, planes: &str, [channels, height, width]: [i64; 3], input: &InputMap) -> String {
         let graph = &mut self.graph;
-        let mut x = graph.add("Cast", &[planes], &[Attribute::int("to", FLOAT.into())]);
+        let mut x = graph.cast(planes);
         match input {
             InputMap::Scaled { mean, scale } => {
                 let sides = [1, channels, height, width];
@@ -133,7 +152,22 @@ impl<'a> Writer<'a> {
                 }
                 let strip = strip_inverse(inverse, *side as usize, width as usize);
                 let side = i64::from(*side);
-                if let Some(strip) = strip {
+                if graph.is_float16 && side > 1 {
+                    // A GPU computes two large products faster than thousands of tiny ones, although most of their factors are 0.
+                    let rows = graph.floats(
+                        "input.rows",
+                        &[width, width],
+                        &block_diagonal(inverse, side, width),
+                    );
+                    let columns = graph.floats(
+                        "input.columns",
+                        &[height, height],
+                        &block_diagonal(inverse, side, height),
+                    );
+                    let columns = graph.add("Transpose", &[&columns], &[]);
+                    x = graph.add("MatMul", &[&x, &rows], &[]);
+                    x = graph.add("MatMul", &[&columns, &x], &[]);
+                } else if let Some(strip) = strip {
                     let strip = graph.floats("input.inverse", &[side * width, side * width], &strip);
                     x = graph.reshape(&x, &[-1, side * width]);
                     x = graph.add("MatMul", &[&x, &strip], &[]);
@@ -165,10 +199,62 @@ impl<'a> Writer<'a> {
             name: input,
             channels,
         };
-        for layer in layers {
-            result = self.layer(layer, &result)?;
+        let mut rest = layers;
+        loop {
+            (result, rest) = match rest {
+                [
+                    Layer::Convolution(conv),
+                    Layer::Norm { name, epsilon, .. },
+                    rest @ ..,
+                ] if self.graph.is_float16 => (
+                    self.normalised_convolution(conv, name, *epsilon, &result.name)?,
+                    rest,
+                ),
+                [layer, rest @ ..] => (self.layer(layer, &result)?, rest),
+                [] => return Ok(result),
+            };
         }
-        Ok(result)
+    }
+
+    /// A convolution whose weights include the normalisation after it. Variances would leave the range of float16.
+    fn normalised_convolution(
+        &mut self,
+        conv: &Convolution,
+        norm: &str,
+        epsilon: f64,
+        x: &str,
+    ) -> Result<Output, String> {
+        let (shape, mut weights) = self.numbers(&conv.name, "weight")?;
+        let mut biases = match conv.bias {
+            Some(_) => self.numbers(&conv.name, "bias")?.1,
+            None => vec![0.0; shape[0] as usize],
+        };
+        let [gains, shifts, means, variances] =
+            ["weight", "bias", "running_mean", "running_var"].map(|part| self.numbers(norm, part));
+        let [gains, shifts, means, variances] = [gains?.1, shifts?.1, means?.1, variances?.1];
+        let each = weights.len() / biases.len();
+        for (channel, (weights, bias)) in weights.chunks_mut(each).zip(&mut biases).enumerate() {
+            let factor = gains[channel] / (variances[channel] + epsilon as f32).sqrt();
+            weights.iter_mut().for_each(|weight| *weight *= factor);
+            *bias = (*bias - means[channel]) * factor + shifts[channel];
+        }
+        let inputs = [
+            x.into(),
+            self.graph
+                .floats(&format!("{}.weight", conv.name), &shape, &weights),
+            self.graph
+                .floats(&format!("{}.bias", conv.name), &shape[..1], &biases),
+        ];
+        Ok(Output {
+            name: self.convolution(conv, &inputs),
+            channels: conv.output.into(),
+        })
+    }
+
+    fn convolution(&mut self, conv: &Convolution, inputs: &[String]) -> String {
+        let mut attributes = window(conv.window);
+        attributes.push(Attribute::int("group", conv.groups.into()));
+        self.add("Conv", inputs, &attributes)
     }
 
     fn layer(&mut self, layer: &Layer, x: &Output) -> Result<Output, String> {
@@ -180,9 +266,7 @@ impl<'a> Writer<'a> {
                     inputs.push(self.variable(&conv.name, "bias")?);
                 }
                 channels = conv.output.into();
-                let mut attributes = window(conv.window);
-                attributes.push(Attribute::int("group", conv.groups.into()));
-                self.add("Conv", &inputs, &attributes)
+                self.convolution(conv, &inputs)
             }
             Layer::Norm { name, epsilon, .. } => {
                 let mut inputs = vec![x.name.clone()];
@@ -265,16 +349,33 @@ impl<'a> Writer<'a> {
             .add("Gather", &[x, &order], &[Attribute::int("axis", 1)])
     }
 
-    fn variable(&mut self, layer: &str, part: &str) -> Result<String, String> {
+    fn numbers(&self, layer: &str, part: &str) -> Result<(Vec<i64>, Vec<f32>), String> {
         let name = format!("{layer}.{part}");
-        let (shape, numbers) = (self.values)(&name).ok_or_else(|| format!("there is no variable {name}"))?;
-        Ok(self.graph.floats(&name, &shape, &numbers))
+        (self.values)(&name).ok_or_else(|| format!("there is no variable {name}"))
+    }
+
+    fn variable(&mut self, layer: &str, part: &str) -> Result<String, String> {
+        let (shape, numbers) = self.numbers(layer, part)?;
+        Ok(self.graph.floats(&format!("{layer}.{part}"), &shape, &numbers))
     }
 
     fn add(&mut self, operation: &str, inputs: &[String], attributes: &[Attribute]) -> String {
         let inputs: Vec<&str> = inputs.iter().map(String::as_str).collect();
         self.graph.add(operation, &inputs, attributes)
     }
+}
+
+/// A matrix of `len` × `len` numbers with copies of a block of `side` × `side` along its diagonal.
+fn block_diagonal(block: &[f32], side: i64, len: i64) -> Vec<f32> {
+    let number = |at: i64| {
+        let (row, column) = (at / len, at % len);
+        if row / side == column / side {
+            block[(row % side * side + column % side) as usize]
+        } else {
+            0.0
+        }
+    };
+    (0..len * len).map(number).collect()
 }
 
 fn window(window: Window) -> Vec<Attribute> {

@@ -15,12 +15,14 @@ pub struct Order {
     pub base: String,
     /// The net that was asked for, and then the candidates for earlier steps, the smallest pictures first.
     pub nets: Vec<OrderedNet>,
-    /// Every net is packaged in each of these.
+    /// Every net is packaged in each of these. [`Precision::Float16`] stands alone, and is only a wish: see [`Delivery::precisions`].
     pub precisions: Vec<Precision>,
     /// The images for which answers are wanted.
     pub images: Subset,
     /// The images on which steps are chosen; empty if there is no choice.
     pub validation: Subset,
+    /// The images on which float16 must give the answers of float32.
+    pub compared: Subset,
     /// The files on which the spec's net is timed for comparison.
     pub reference: Files,
     /// The spec's net and the form of its input, if a search has replaced it.
@@ -47,6 +49,8 @@ pub struct OrderedNet {
 /// The result of an [`Order`]. Its lists follow the order's nets and precisions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Delivery {
+    /// Those of the order, but float32 in place of a float16 that harms the net or cannot be tested.
+    pub precisions: Vec<Precision>,
     /// By net, then by precision.
     pub packages: Vec<Vec<Measured>>,
     /// What the spec's net costs on the reference's files. Empty if that could not be measured.

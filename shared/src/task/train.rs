@@ -6,7 +6,7 @@ use crate::dataset::{ObjectRef, Subset};
 use crate::detection::{Detected, MeanPrecision};
 use crate::digest::Digest;
 use crate::format::Size;
-use crate::training::{Hyper, Net, Tuning};
+use crate::training::{Hyper, Net, Precision, Tuning};
 use serde::{Deserialize, Serialize};
 
 /// Train a net.
@@ -148,6 +148,20 @@ impl EpochPoint {
 }
 
 impl TrainTask {
+    /// Whether it may share its GPU with others of this kind: a tournament's training of a built-in classifier on one GPU. A script
+    /// draws from a generator that all threads share, and so are the settings for TF32 and for deterministic algorithms.
+    pub fn can_share_gpu(&self) -> bool {
+        let suits = match self.hyper.tuning {
+            Some(Tuning::Steps(piece)) => piece.borrowed_gpus == 0 && self.hyper.precision == Precision::Bf16,
+            Some(Tuning::Head | Tuning::Mirrors) => true,
+            None => false,
+        };
+        suits
+            && !self.hyper.deterministic
+            && self.net.detector().is_none()
+            && !matches!(self.net, Net::Torchscript { .. })
+    }
+
     /// Epochs completed when the task ends.
     pub fn until(&self) -> u32 {
         self.range.map_or(self.hyper.epochs, |range| range.until)

@@ -77,6 +77,7 @@ impl Simulated {
             process: 1,
             temporary: false,
             gpu: None,
+            seats: 1,
             versions: Default::default(),
         };
         let reply = self.client.call(WorkersClient::register, register).await?;

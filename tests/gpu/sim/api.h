@@ -29,6 +29,7 @@ using GetTensorElementType = Function<60, Handle, int *>;
 using GetDimensionsCount = Function<61, Handle, size_t *>;
 using GetDimensions = Function<62, Handle, int64_t *, size_t>;
 using GetTensorTypeAndShape = Function<65, Handle, Handle *>;
+using CreateMemoryInfo = Function<68, const char *, int, int, int, Handle *>;
 using GetAllocatorWithDefaultOptions = Function<78, Handle *>;
 using ReleaseSession = Function<95, Handle>;
 using ReleaseTensorTypeAndShapeInfo = Function<99, Handle>;

@@ -389,6 +389,10 @@ ApiBase wrap() {
     std::copy_n(real_table, FUNCTIONS, table);
     replace<CreateCudaOptions>([](int **position) -> Handle { return *position = new int(0), nullptr; });
     replace<ReleaseCudaOptions>([](int *position) -> Handle { return delete position, nullptr; });
+    // The memory of a GPU is main memory.
+    replace<CreateMemoryInfo>([](const char *, int allocator, int, int kind, Handle *made) {
+        return real<CreateMemoryInfo>("Cpu", allocator, 0, kind, made);
+    });
     replace<UpdateCudaOptions>(update_cuda_options);
     replace<AppendCudaProvider>(append_cuda_provider);
     replace<SetIntraOpNumThreads>(set_threads);

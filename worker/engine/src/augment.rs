@@ -20,6 +20,7 @@ mod tests;
 
 use crate::data::{Blocks, Planes, check_shape};
 use crate::measure::times;
+use crate::transfer::Upload;
 use crate::{EngineError, device};
 use draw::{Draw, Ranges};
 use imgcalc_shared::random::Random;
@@ -37,6 +38,10 @@ struct Layout {
     side: i64,
     kind: Blocks,
 }
+
+/// The draws of a batch, as tables with a row for each image: colours, sources, signs, crops and cutouts. The table of a step that is
+/// turned off is empty.
+pub(crate) type Drawn = [Tensor; 5];
 
 /// Augments batches of images of one shape.
 pub(crate) struct Augmenter {
@@ -120,9 +125,17 @@ impl Augmenter {
         random: &mut Random,
     ) -> Result<Tensor, EngineError> {
         let images = values.size().first().copied().unwrap_or(0);
+        self.apply_draws(values, &self.draws(images, before, random))
+    }
+
+    /// What [`Augmenter::compute`] needs for a whole batch, in main memory. Its shapes depend only on the number of images.
+    pub(crate) fn draw(&self, images: i64, random: &mut Random) -> Result<Drawn, EngineError> {
+        self.tabulate(&self.draws(images, 0, random))
+    }
+
+    fn draws(&self, images: i64, before: i64, random: &mut Random) -> Vec<Draw> {
         let draws = (0..before + images).map(|_| self.ranges.draw(random));
-        let draws: Vec<Draw> = draws.skip(before as usize).collect();
-        self.apply_draws(values, &draws)
+        draws.skip(before as usize).collect()
     }
 
     /// Whether [`Augmenter::apply`] flips each image of a batch vertically and horizontally, given the same random
@@ -133,28 +146,52 @@ impl Augmenter {
 
     /// Applies one draw per image.
     fn apply_draws(&self, values: Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
+        let mut drawn = self.tabulate(draws)?;
+        for table in drawn.iter_mut().filter(|table| table.numel() > 0) {
+            *table = table.upload(self.device)?;
+        }
+        self.compute(values, &drawn)
+    }
+
+    fn tabulate(&self, draws: &[Draw]) -> Result<Drawn, EngineError> {
+        let layout = &self.layout;
+        let or_empty = |table: Option<Result<Tensor, EngineError>>| {
+            table.unwrap_or_else(|| Ok(Tensor::f_from_slice(&[0_f32; 0])?))
+        };
+        Ok([
+            or_empty(self.colour.as_ref().map(|colour| colour.table(draws)))?,
+            or_empty(self.moves.then(|| place::sources(draws, layout)))?,
+            or_empty(self.signs.then(|| place::factors(draws, layout)))?,
+            or_empty(self.resize.as_ref().map(|resize| resize.table(draws)))?,
+            or_empty(self.cutout.then(|| masks::cutouts(draws, layout)))?,
+        ])
+    }
+
+    /// Augments a batch by tables that are on the device. It neither uploads nor waits, so it can be captured.
+    pub(crate) fn compute(&self, values: Tensor, drawn: &Drawn) -> Result<Tensor, EngineError> {
+        let [colours, sources, signs, crops, cutouts] = drawn;
         tch::no_grad(|| {
             let mut values = match &self.colour {
-                Some(colour) => colour.apply(&values, draws)?,
+                Some(colour) => colour.apply(&values, colours)?,
                 None => values,
             };
             // Factors still to be applied: signs, and zeros where the image becomes mid-grey.
             let mut factor = None;
             if self.moves {
-                values = place::gather(&values, draws, &self.layout)?;
+                values = place::gather(&values, sources, &self.layout)?;
                 if self.signs {
-                    factor = Some(place::factors(draws, &self.layout, self.device)?);
+                    factor = Some(masks::outer(signs, &self.layout)?);
                 }
             }
             if let Some(resize) = &self.resize {
                 if let Some(factor) = factor.take() {
                     values = values.f_mul_(&factor)?;
                 }
-                values = resize.apply(&values, draws)?;
+                values = resize.apply(&values, crops)?;
                 factor = resize.mask();
             }
             if self.cutout {
-                let outside = masks::cutout(draws, &self.layout, self.device)?;
+                let outside = masks::outer(cutouts, &self.layout)?.f_neg()?.f_add_scalar(1.0)?;
                 factor = Some(match factor {
                     Some(factor) => outside.f_mul(&factor)?,
                     None => outside,

@@ -7,7 +7,6 @@
 #include <ATen/ops/empty.h>
 #include <c10/core/CachingDeviceAllocator.h>
 #include <cstddef>
-#include <dlfcn.h>
 #include <string>
 #include <torch/headeronly/version.h>
 
@@ -21,15 +20,6 @@ extern "C" const char *imgcalc_cpu_capability() {
     static const std::string capability = at::get_cpu_capability();
     return capability.c_str();
 }
-
-namespace {
-// CUDA's functions are looked up in this library and its dependencies, so nothing links to them.
-void *cuda_library = nullptr;
-
-template <typename F> F *cuda_function(const char *name) {
-    return cuda_library ? reinterpret_cast<F *>(dlsym(cuda_library, name)) : nullptr;
-}
-} // namespace
 
 // Returns the loader's error message, or null. `version` is that of libtorch's CUDA, such as 13000 for 13.0.
 extern "C" const char *imgcalc_load_cuda(long *version) {
@@ -82,10 +72,8 @@ extern "C" void imgcalc_autocast_leave(int cuda) {
     }
 }
 
-extern "C" void imgcalc_set_deterministic(int on) {
-    at::globalContext().setDeterministicAlgorithms(on != 0, false);
-    at::globalContext().setBenchmarkCuDNN(on == 0);
-}
+// cuDNN's search for algorithms stays off, and its heuristics choose them.
+extern "C" void imgcalc_set_deterministic(int on) { at::globalContext().setDeterministicAlgorithms(on != 0, false); }
 
 // Free and total memory of the current GPU, in bytes; returns 0 if there is none.
 extern "C" int imgcalc_device_memory(size_t *free_bytes, size_t *all_bytes) {

@@ -1,7 +1,7 @@
 //! The device the engine computes on, and a fingerprint of everything that bit-identical results depend on.
 
-use crate::EngineError;
 use crate::native::{to_result, to_text};
+use crate::{EngineError, stream};
 use std::ffi::{CStr, c_char, c_int, c_long};
 use tch::{Cuda, Device, Kind, Tensor};
 
@@ -178,8 +178,14 @@ impl Drop for FreesMemory {
 /// Returns the GPU memory that libtorch keeps for later tensors to the driver, so that it counts as free.
 pub fn free_unused_memory() {
     if device().is_cuda() {
+        let _no_capture = stream::shared();
         native::free_unused();
     }
+}
+
+/// The same for a thread that has the GPU to itself.
+pub(crate) fn free_unused_memory_within(_: &stream::Exclusive) {
+    native::free_unused();
 }
 
 /// Whether the device computes in bfloat16 at full speed. A T4 or a V100 has only float16.

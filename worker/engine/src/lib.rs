@@ -22,6 +22,7 @@ mod proxies;
 mod schedule;
 mod shared_net;
 mod steps;
+mod stream;
 mod team;
 mod train;
 mod transfer;
@@ -43,6 +44,7 @@ pub use net::{Definition, ScriptCheck, parameters};
 pub use proxies::proxies;
 pub use shared_net::{Judged, SharedNet, TableLearner};
 pub use steps::step_times;
+pub use stream::{OwnStream, finish_stream};
 pub use team::Team;
 pub use train::{
     Course, Init, Observer, Position, Trained, Wish, fit_head, fit_head_to_labels, supernet, test_mirrors,

@@ -102,7 +102,7 @@ impl Predictor {
     }
 }
 
-/// On a GPU, runs `work` once before anything is measured. The first run loads kernels and lets cuDNN try its algorithms,
+/// On a GPU, runs `work` once before anything is measured. The first run loads kernels and lets cuDNN choose its algorithms,
 /// which can take longer than a whole measurement may.
 pub(crate) fn prepare_gpu(work: impl FnOnce() -> Result<Tensor, EngineError>) -> Result<(), EngineError> {
     if device::device().is_cuda() {

@@ -2,6 +2,7 @@
 
 mod definition;
 mod graph;
+pub(crate) mod noise;
 mod operators;
 #[cfg(test)]
 pub(crate) mod oracle;

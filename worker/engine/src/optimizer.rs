@@ -24,7 +24,7 @@ const TUNING_NORM_MAX: f64 = 1.0;
 
 pub(crate) struct Optimizer {
     rule: training::Optimizer,
-    factors: Factors,
+    factors: Factors<'static>,
     clips: bool,
     /// `None` unless the gradients are computed in float16.
     scale: Option<LossScale>,
@@ -64,6 +64,7 @@ impl Optimizer {
             clips: hyper.tuning.is_some() && hyper.optimizer == training::Optimizer::AdamW,
             factors: Factors {
                 learning_rate: hyper.learning_rate,
+                schedule: None,
                 weight_decay: hyper.weight_decay,
                 momentum: hyper.momentum,
             },
@@ -106,6 +107,19 @@ impl Optimizer {
             learning_rate,
             ..self.factors
         };
+        self.update(factors, number)
+    }
+
+    /// The same with the learning rate and the number in a tensor on the device, so that the step can be captured.
+    pub(crate) fn step_by(&mut self, schedule: &Tensor) -> Result<(), EngineError> {
+        let factors = Factors {
+            schedule: Some(schedule),
+            ..self.factors
+        };
+        self.update(factors, 0)
+    }
+
+    fn update(&mut self, factors: Factors, number: u64) -> Result<(), EngineError> {
         if let Some(scale) = &mut self.scale {
             tch::no_grad(|| fused::unscale_gradients(&self.leaves, scale))?;
         }
@@ -143,6 +157,19 @@ impl Optimizer {
         let mut norm = Tensor::f_zeros([], (Kind::Float, self.states[0].flat.device()))?;
         tch::no_grad(|| fused::gradient_norm(&self.leaves, &mut norm))?;
         Ok(norm)
+    }
+
+    /// All tensors that a step changes, apart from the gradients.
+    pub(crate) fn changed(&self, network: &Network) -> Vec<Tensor> {
+        let states = self.states.iter().map(|state| &state.flat);
+        let of_scale = self
+            .scale
+            .iter()
+            .flat_map(|scale| [&scale.factor, &scale.good_steps]);
+        let all = states
+            .chain([&network.fitted, &network.statistics])
+            .chain(of_scale);
+        all.map(Tensor::shallow_clone).collect()
     }
 
     /// Whether all numbers that a training changes are finite.

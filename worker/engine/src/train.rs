@@ -115,7 +115,8 @@ pub struct Trained {
     /// All epochs of the training or leg, including those completed before it was resumed.
     pub curve: Vec<EpochPoint>,
     pub parameters: u64,
-    /// What the steps of a tuning took for each image since it was started or resumed, if it has taken any.
+    /// What the steps of a tuning took for each image since it was started or resumed, if it has taken any. If other
+    /// trainings have shared the GPU, it is what they take without those.
     pub image_seconds: Option<f64>,
 }
 

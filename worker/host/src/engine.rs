@@ -198,7 +198,9 @@ impl Batcher {
     /// Runs batches until the package is no longer served.
     async fn work(mut self) {
         let largest = match self.net.batches {
-            Batches::Free(_) | Batches::Stepped(_) | Batches::Full(_) => BATCH_MAX,
+            Batches::Free(_) | Batches::Stepped(_) | Batches::Full(_) => {
+                BATCH_MAX.max(self.net.images_at_once())
+            }
             Batches::Fixed(images) => images * (BATCH_MAX / images).max(1),
         };
         let is_fast = |admission: &Admission| admission.fastest(FAST_BATCH_MIN) <= BLOCKING_MAX;

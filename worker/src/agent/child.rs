@@ -64,7 +64,8 @@ impl Recipe {
 pub(super) struct Runner {
     pub(super) is_trainer: bool,
     child: Child,
-    stdin: ChildStdin,
+    /// Lines for its stdin, which is closed when this is dropped. A hung runner may not be reading them.
+    stdin: mpsc::UnboundedSender<Vec<u8>>,
     output: mpsc::Receiver<RunnerOutput>,
     last_lines: VecDeque<String>,
 }
@@ -81,7 +82,7 @@ pub(super) enum RunnerOutput {
 }
 
 /// How a runner exited.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Death {
     /// For example `exit status: 1` or `signal: 9 (SIGKILL)`.
     pub(super) how: String,
@@ -89,6 +90,17 @@ pub(super) struct Death {
     pub(super) out_of_memory: bool,
     /// The last line, if the runner exited on its own. That happens only when it cannot start.
     pub(super) reason: Option<String>,
+}
+
+impl Death {
+    /// For the other jobs of a runner in which one did not stop.
+    pub(super) fn killed() -> Death {
+        Death {
+            how: "killed, because another of its jobs did not stop".into(),
+            out_of_memory: false,
+            reason: None,
+        }
+    }
 }
 
 impl Runner {
@@ -117,6 +129,8 @@ impl Runner {
             .env("OMP_WAIT_POLICY", "PASSIVE")
             // Without this, cuBLAS has no deterministic algorithms, which a training may request.
             .env("CUBLAS_WORKSPACE_CONFIG", ":4096:8")
+            // By default, the streams of trainings that run side by side would share eight queues, and wait for each other.
+            .env("CUDA_DEVICE_MAX_CONNECTIONS", "32")
             .env("OMP_NUM_THREADS", &threads)
             .envs(imgcalc_program::KEEP_MEMORY)
             .env("RAYON_NUM_THREADS", &threads)
@@ -134,7 +148,8 @@ impl Runner {
             .kill_on_drop(true)
             .spawn()?;
         let missing = || io::Error::other("a pipe to the runner is missing");
-        let stdin = child.stdin.take().ok_or_else(missing)?;
+        let (stdin, lines) = mpsc::unbounded_channel();
+        tokio::spawn(write_lines(child.stdin.take().ok_or_else(missing)?, lines));
         let stdout = child.stdout.take().ok_or_else(missing)?;
         let stderr = child.stderr.take().ok_or_else(missing)?;
         let (sender, output) = mpsc::channel(OUTPUT_MAX);
@@ -150,11 +165,10 @@ impl Runner {
     }
 
     /// Sends a request. A dead runner is not an error here: [`Runner::next`] reports it.
-    pub(super) async fn send(&mut self, request: &Request) {
+    pub(super) fn send(&self, request: &Request) {
         let mut line = Vec::new();
         if protocol::write_line(&mut line, request).is_ok() {
-            let _ = self.stdin.write_all(&line).await;
-            let _ = self.stdin.flush().await;
+            let _ = self.stdin.send(line);
         }
     }
 
@@ -216,6 +230,13 @@ impl Runner {
 async fn kill(child: &mut Child) {
     if let Err(error) = child.kill().await {
         tracing::warn!("cannot kill the runner: {error}");
+    }
+}
+
+async fn write_lines(mut stdin: ChildStdin, mut lines: mpsc::UnboundedReceiver<Vec<u8>>) {
+    while let Some(line) = lines.recv().await {
+        let _ = stdin.write_all(&line).await;
+        let _ = stdin.flush().await;
     }
 }
 

@@ -1,8 +1,9 @@
 //! Reads stdin on a separate thread, so that a stop request and the end of stdin are noticed in the middle of a
 //! job.
 
-use super::protocol::{self, BadLine, Job, Request};
+use super::protocol::{self, BadLine, Job, Request, SEATS};
 use rustix::process::{Signal, getpid, kill_process};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +11,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 
 /// Maximum number of waiting requests. An agent never comes close to this, because it sends a job only after the
-/// previous one has been answered.
+/// previous one in its seat has been answered.
 const WAITING_MAX: usize = 64;
 
 /// Time allowed for a job to stop after stdin is closed.
@@ -45,11 +46,11 @@ impl Ending {
 pub(super) type Received = Result<(Box<Job>, Arc<Ending>), BadLine>;
 
 /// Receives what arrives on stdin until it is closed. If the process is still running a moment later, it is
-/// killed.
-pub(super) fn open() -> Receiver<Received> {
+/// killed. `seated` takes the jobs that have a seat.
+pub(super) fn open(seated: impl FnMut(u8, Received) + Send + 'static) -> Receiver<Received> {
     let (sender, receiver) = sync_channel(WAITING_MAX);
     std::thread::spawn(move || {
-        if let Err(error) = watch(&mut io::stdin().lock(), sender) {
+        if let Err(error) = watch(&mut io::stdin().lock(), sender, seated) {
             tracing::error!("cannot read requests: {error}");
         }
         std::thread::sleep(LEAVE_LIMIT);
@@ -59,26 +60,36 @@ pub(super) fn open() -> Receiver<Received> {
     receiver
 }
 
-fn watch(reader: &mut impl io::BufRead, sender: SyncSender<Received>) -> io::Result<()> {
-    // Lines arrive in order, so a stop applies to the last job before it, even if that job has already
+fn watch(
+    reader: &mut impl io::BufRead,
+    sender: SyncSender<Received>,
+    mut seated: impl FnMut(u8, Received),
+) -> io::Result<()> {
+    // Lines arrive in order, so a stop applies to the last job before it in its seat, even if that job has already
     // ended.
-    let mut last = Arc::new(Ending::default());
+    let mut last: BTreeMap<Option<u8>, Arc<Ending>> = BTreeMap::new();
     while let Some(line) = protocol::read_line(reader)? {
+        let (seat, line) = match line {
+            Ok(Request::Seat(seat, request)) if seat < SEATS => (Some(seat), Ok(*request)),
+            line => (None, line),
+        };
+        let ending = last.entry(seat).or_default();
         let received = match line {
-            Ok(Request::Stop) => {
-                last.raise(false);
-                continue;
-            }
-            Ok(Request::Drain) => {
-                last.raise(true);
+            Ok(request @ (Request::Stop | Request::Drain)) => {
+                ending.raise(request == Request::Drain);
                 continue;
             }
             Ok(Request::Job(job)) => {
-                last = Arc::new(Ending::default());
-                Ok((job, last.clone()))
+                *ending = Arc::default();
+                Ok((job, ending.clone()))
             }
+            Ok(Request::Seat(seat, _)) => Err(BadLine::Content(format!("there is no seat {seat} here"))),
             Err(bad) => Err(bad),
         };
+        if let Some(seat) = seat {
+            seated(seat, received);
+            continue;
+        }
         match sender.try_send(received) {
             Ok(()) => {}
             // Waiting here would keep this thread from noticing the end of stdin.
@@ -86,7 +97,7 @@ fn watch(reader: &mut impl io::BufRead, sender: SyncSender<Received>) -> io::Res
             Err(TrySendError::Disconnected(_)) => return Ok(()),
         }
     }
-    last.raise(false);
+    last.values().for_each(|ending| ending.raise(false));
     Ok(())
 }
 
@@ -110,7 +121,7 @@ mod tests {
             job(4)
         );
         let (sender, receiver) = sync_channel(WAITING_MAX);
-        watch(&mut lines.as_bytes(), sender).unwrap();
+        watch(&mut lines.as_bytes(), sender, |_, _| {}).unwrap();
         let received: Vec<Received> = receiver.iter().collect();
         let stopped = |index: usize| {
             let (job, ending) = received[index].as_ref().unwrap();
@@ -126,6 +137,6 @@ mod tests {
     #[test]
     fn more_waiting_requests_than_an_agent_ever_sends_are_an_error() {
         let (sender, _receiver) = sync_channel(1);
-        assert!(watch(&mut "x\nx\n".as_bytes(), sender).is_err());
+        assert!(watch(&mut "x\nx\n".as_bytes(), sender, |_, _| {}).is_err());
     }
 }

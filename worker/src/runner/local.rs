@@ -46,7 +46,7 @@ pub fn run<S: super::Stages>(
         gpus: gpus.len(),
         learn: S::LEARN,
     };
-    let mut observer = Reporter { ending };
+    let mut observer = Reporter { ending, seat: None };
     let mut context = JobContext::default();
     while let Ok(Some(task)) = tasks.recv() {
         let task =

@@ -1,10 +1,9 @@
 //! Reports to the agent how much a job has read, and its warnings, while it is running.
 
-use super::protocol::{self, Event};
+use super::protocol::Event;
 use imgcalc_data::Base;
 use imgcalc_shared::attempt::{Reads, Warnings};
 use imgcalc_shared::task::Task;
-use std::io;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
@@ -15,7 +14,12 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const PROFILE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Runs `work`, which does `task`. `reads` gives the counters of its base. Reports regularly, and when it is done.
-pub(super) fn run<T>(reads: impl Fn() -> Reads + Send, task: &Task, work: impl FnOnce() -> T) -> T {
+pub(super) fn run<T>(
+    reads: impl Fn() -> Reads + Send,
+    task: &Task,
+    seat: Option<u8>,
+    work: impl FnOnce() -> T,
+) -> T {
     let is_alone = task.is_profile();
     let has_model = matches!(task, Task::Model(_)) || crate::stages::answers_images(task);
     let interval = if is_alone {
@@ -36,14 +40,13 @@ pub(super) fn run<T>(reads: impl Fn() -> Reads + Send, task: &Task, work: impl F
                     cpu_fallback: crate::onnx_runtime::fallback().filter(|_| has_model),
                 };
                 if warnings != warned {
-                    let _ =
-                        protocol::write_line(&mut io::stdout().lock(), &Event::Warnings(warnings.clone()));
+                    let _ = Event::Warnings(warnings.clone()).send(seat);
                     warned = warnings;
                 }
                 let now = reads() - before;
                 if ended || (!is_alone && now != reported) {
                     // If the agent is gone, stdin is closed too, which makes this process exit.
-                    let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Reads(now));
+                    let _ = Event::Reads(now).send(seat);
                     reported = now;
                 }
                 if ended {

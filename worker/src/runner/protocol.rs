@@ -4,6 +4,8 @@
 //! Each [`Request::Job`] is answered by any number of other events and then exactly one [`Event::Done`] or
 //! [`Event::Failed`]. A line that is not a request is answered by a failure. The other requests get no
 //! answer.
+//!
+//! Jobs that run side by side each have a seat. Their requests and events are wrapped in `Seat`, and follow these rules within it.
 
 use imgcalc_shared::attempt::{Progress, Reads, Warnings};
 use imgcalc_shared::dataset::ObjectRef;
@@ -14,6 +16,9 @@ use std::io::{self, BufRead, Write};
 /// Maximum length of a line, in bytes. The outcome of the largest family's access profile is far shorter.
 pub const LINE_BYTES_MAX: usize = 8 << 20;
 
+/// The most jobs that a runner does side by side on its GPU.
+pub const SEATS: u8 = 8;
+
 /// From the agent to the runner.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -23,6 +28,8 @@ pub enum Request {
     Stop,
     /// Like [`Request::Stop`], but a training first writes a checkpoint, so that it can continue elsewhere.
     Drain,
+    /// A request for the job in this seat, which is below [`SEATS`].
+    Seat(u8, Box<Request>),
 }
 
 /// One attempt at a task.
@@ -55,6 +62,19 @@ pub enum Event {
     },
     /// Ends the job with a failure.
     Failed(Failure),
+    /// An event of the job in this seat.
+    Seat(u8, Box<Event>),
+}
+
+impl Event {
+    /// Writes it to stdout, for the job in this seat or else for the only job.
+    pub(super) fn send(self, seat: Option<u8>) -> io::Result<()> {
+        let event = match seat {
+            Some(seat) => Event::Seat(seat, self.into()),
+            None => self,
+        };
+        write_line(&mut io::stdout().lock(), &event)
+    }
 }
 
 impl From<Result<Outcome, Failure>> for Event {

@@ -1,6 +1,7 @@
 //! Writes trained nets to packages, and measures those in the host's own code. `imgcalc deploy` starts this program to do so,
 //! because reading weights requires the engine.
 
+mod float16;
 pub(crate) mod net;
 pub(crate) mod timing;
 
@@ -65,12 +66,26 @@ pub fn export(args: &Export) -> anyhow::Result<()> {
 }
 
 pub fn write(args: &Args) -> anyhow::Result<Delivery> {
-    let order: Order = serde_json::from_slice(&std::fs::read(&args.file)?)?;
-    let last = order.nets.first().context("the order has no net")?;
-    let images = Images::open(&order.base, &last.package)?;
+    let mut order: Order = serde_json::from_slice(&std::fs::read(&args.file)?)?;
+    let images = Images::open(
+        &order.base,
+        &order.nets.first().context("the order has no net")?.package,
+    )?;
     let runtime = onnx_runtime::on_cpu()
         .inspect_err(|why| note!("the package is neither checked nor timed: {why}"))
         .ok();
+    let mut gpu = None;
+    if order.precisions == [Precision::Float16] {
+        let tried =
+            onnx_runtime::on_gpu(1).and_then(|gpu| float16::check(&gpu, &order, &images).map(|()| gpu));
+        gpu = tried
+            .inspect_err(|why| note!("the net keeps 32 bits: {why:#}"))
+            .ok();
+        if gpu.is_none() {
+            order.precisions = vec![Precision::Float32];
+        }
+    }
+    let last = &order.nets[0];
     let (mut packages, mut timed) = (Vec::new(), Vec::new());
     let mut made = HashMap::new();
     for ordered in &order.nets {
@@ -93,7 +108,11 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
                 .file
                 .with_file_name(format!("{}-{precision:?}.onnx", packages.len()));
             std::fs::write(&file, &bytes).with_context(|| format!("cannot write {}", file.display()))?;
-            let mut served = runtime.as_ref().map(|runtime| runtime.open(&bytes)).transpose()?;
+            let mut served = gpu
+                .as_ref()
+                .or(runtime.as_ref())
+                .map(|runtime| runtime.open(&bytes))
+                .transpose()?;
             let is_float = precision == Precision::Float32;
             anyhow::ensure!(
                 is_float || served.is_some(),
@@ -114,7 +133,11 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
                 } else {
                     "net"
                 };
-                let numbers = if is_float { "" } else { " in int8" };
+                let numbers = match precision {
+                    Precision::Float32 => "",
+                    Precision::Float16 => " in float16",
+                    Precision::Int8 => " in int8",
+                };
                 note!(
                     "running the {what} for {}{numbers} on {} images",
                     ordered.storage,
@@ -168,7 +191,7 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
                 representation,
                 last.storage.input(),
             );
-            match loaded.and_then(|loaded| loaded.float_file(&mut BTreeMap::new())) {
+            match loaded.and_then(|loaded| loaded.float_file(order.precisions[0], &mut BTreeMap::new())) {
                 Ok(file) => {
                     let sent = timed[0].1.clone();
                     replaced_net = Some(sent.cost()?);
@@ -195,6 +218,7 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
         timing::in_turns(timed.collect::<anyhow::Result<_>>()?, costs.collect())?;
     }
     Ok(Delivery {
+        precisions: order.precisions,
         packages,
         reference,
         replaced_net,

@@ -10,6 +10,7 @@ mod execute;
 mod files;
 mod learn;
 mod proxies;
+mod side_by_side;
 mod steady;
 mod steps;
 pub(crate) mod stored;
@@ -49,6 +50,8 @@ pub struct Context {
     images: train::ImageCache,
     steady: Steady,
     window_bytes: u64,
+    /// Whether other threads run tasks on the same GPU.
+    has_seat: bool,
     /// For the tasks that need no engine.
     worker: imgcalc_worker::stages::Context,
 }
@@ -67,6 +70,7 @@ impl Context {
             images: train::ImageCache::default(),
             steady: Steady::default(),
             window_bytes: train::WINDOW_BYTES,
+            has_seat: false,
         }
     }
 
@@ -107,7 +111,7 @@ impl Context {
                 train: 1,
                 ..task.images
             };
-            self.images.clear();
+            self.images.clear_on_cpu();
             let (mut feeds, shared) = self.feeds(&task.dataset, images, task.input, task.hyper.window_mib)?;
             let known = known_dataset(&mut self.dataset, &self.base, &task.dataset)?;
             feeds.train = train::teaching::feed(
@@ -116,7 +120,7 @@ impl Context {
                 (task, teaching),
                 joined,
                 feeds.window_bytes,
-                &shared,
+                (&mut self.images, &shared),
             )?;
             return Ok((feeds, shared));
         }
@@ -192,7 +196,15 @@ impl Stages for Context {
         let mut context = Context::new(options.open_base()?, options.threads, options.cadence);
         context.devices = options.devices;
         context.steady.limit = options.measure_limit;
+        context.images = train::ImageCache::of_process();
         Ok(context)
+    }
+
+    fn open_seat(options: &Options) -> Result<Self, Failure> {
+        Ok(Context {
+            has_seat: true,
+            ..Context::open(options)?
+        })
     }
 
     fn base(&self) -> &Base {
@@ -215,6 +227,19 @@ impl Stages for Context {
 }
 
 pub fn run(
+    task: &Task,
+    attempt: Attempt,
+    context: &mut Context,
+    observer: &mut dyn Observer,
+) -> Result<Outcome, Failure> {
+    if context.has_seat {
+        side_by_side::run(task, attempt, context, observer)
+    } else {
+        run_alone(task, attempt, context, observer)
+    }
+}
+
+fn run_alone(
     task: &Task,
     attempt: Attempt,
     context: &mut Context,

@@ -21,6 +21,11 @@ impl Build {
         let is_too_new = Release::V0_6.ledger_format() > ledger_format;
         self.tournament
             .take_if(|tournament| is_too_new && tournament.named.is_none());
+        if let Some(tournament) = &mut self.tournament {
+            tournament
+                .gpu_serving
+                .take_if(|_| Release::V0_7.ledger_format() > ledger_format);
+        }
         if let Some(width) = &mut self.width {
             width.rules.take_if(is_unknown);
             width.has_portable_id &= width.rules.is_some();

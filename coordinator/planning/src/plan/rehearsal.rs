@@ -157,7 +157,14 @@ pub(crate) fn end(
 /// One attempt, with its start and its length in seconds.
 pub(crate) fn took(build: &BuildId, start: f64, seconds: f64) -> (BuildId, MachineTime) {
     let spans = vec![((1e3 * start) as u64, (1e3 * (start + seconds)) as u64)];
-    (build.clone(), MachineTime { spans, lent_ms: 0 })
+    (
+        build.clone(),
+        MachineTime {
+            spans,
+            lent_ms: 0,
+            shared_ms: 0,
+        },
+    )
 }
 
 /// Number of tasks that could run if those in `ending` had finished with made-up results. The build could then use that many

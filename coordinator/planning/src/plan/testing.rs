@@ -140,6 +140,7 @@ pub fn after_a_minute(build: &BuildId, order: u64, outcome: Option<Outcome>) -> 
     let took = MachineTime {
         spans: vec![(60_000 * order, 60_000 * (order + 1))],
         lent_ms: 0,
+        shared_ms: 0,
     };
     Ended {
         order,

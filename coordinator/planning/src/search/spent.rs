@@ -28,6 +28,9 @@ pub struct MachineTime {
     /// The time of the further workers that have lent their GPUs to those attempts, in milliseconds.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lent_ms: u64,
+    /// The part of the spans that other tasks on the same GPU have paid for, in milliseconds.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub shared_ms: u64,
 }
 
 fn is_zero(ms: &u64) -> bool {
@@ -63,7 +66,9 @@ impl MachineTime {
     /// Sum over all attempts, in milliseconds.
     pub fn device_ms(&self) -> u64 {
         let lengths = self.spans.iter().map(|(from, until)| until.saturating_sub(*from));
-        lengths.fold(self.lent_ms, u64::saturating_add)
+        lengths
+            .fold(self.lent_ms, u64::saturating_add)
+            .saturating_sub(self.shared_ms)
     }
 }
 
@@ -151,6 +156,7 @@ mod tests {
         MachineTime {
             spans: vec![(from_ms, until_ms)],
             lent_ms: 0,
+            shared_ms: 0,
         }
     }
 

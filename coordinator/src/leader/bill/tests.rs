@@ -419,7 +419,10 @@ fn builds_share_idle_workers() {
 
 #[test]
 fn a_ledger_that_cannot_hold_machines_is_never_charged_twice() {
-    let mut world = World::new(vec![pool("p", Some(PRICE))], FORMAT - 1);
+    let mut world = World::new(
+        vec![pool("p", Some(PRICE))],
+        imgcalc_shared::release::Release::V0_5.ledger_format(),
+    );
     world.submit();
     world.rent("p", Condition::Running, true);
     world.run(100);

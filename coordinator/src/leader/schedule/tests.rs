@@ -1,4 +1,4 @@
-//! A tournament on one node with four GPUs, in virtual time.
+//! Tournaments on GPUs, in virtual time.
 
 use crate::leader::core::Core;
 use crate::leader::request::{ProgressUpdate, WorkReply, WorkerFacts};
@@ -8,12 +8,25 @@ use crate::ledger::State;
 use imgcalc_planning::methods::tournament::settings::Node;
 use imgcalc_planning::methods::tournament::testing::{QUARTER, build, run};
 use imgcalc_planning::placement::SharedGpu;
+use imgcalc_shared::task::{Task, TaskId};
 use imgcalc_shared::training::WholeNet;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 const CLASS: &str = "gpu-x-8sm-cpu-x-t1";
 const STEP_MS: u64 = 2_000;
+
+fn alive(facts: &WorkerFacts, task: TaskId, token: u64) -> ProgressUpdate {
+    ProgressUpdate {
+        worker: facts.id.clone(),
+        task,
+        token,
+        progress: None,
+        reads: Default::default(),
+        log: String::new(),
+        warnings: Default::default(),
+    }
+}
 
 #[test]
 fn a_lent_gpu_gets_no_task_and_is_paid_for_under_any_leader() {
@@ -55,16 +68,7 @@ fn a_lent_gpu_gets_no_task_and_is_paid_for_under_any_leader() {
                 busy_ms += STEP_MS * gpus as u64;
                 let (outcome, seconds) = run(&build, &core.state.tasks()[&task].task, 1.0 / gpus as f64);
                 if so_far.as_secs_f64() < seconds {
-                    let update = ProgressUpdate {
-                        worker: facts.id.clone(),
-                        task,
-                        token,
-                        progress: None,
-                        reads: Default::default(),
-                        log: String::new(),
-                        warnings: Default::default(),
-                    };
-                    core.progress(update, now_ms);
+                    core.progress(alive(facts, task, token), now_ms);
                     continue;
                 }
                 core.complete(task, token, outcome.into(), now_ms);
@@ -120,4 +124,78 @@ fn a_lent_gpu_gets_no_task_and_is_paid_for_under_any_leader() {
     assert_eq!(core.state.builds()[&id].phase.to_string(), "done");
     assert!(has_new_leader);
     assert_eq!(core.recorded_spending(&id).seconds, busy_ms as f64 / 1e3);
+}
+
+#[test]
+fn trainings_side_by_side_pay_for_their_worker_once_under_any_leader() {
+    let mut build = build(QUARTER, &WholeNet::SHELF, Some(4_800.0)).unwrap();
+    build.hardware = CLASS.into();
+    build
+        .confirm
+        .iter_mut()
+        .for_each(|request| request.hardware = CLASS.into());
+    let build = build.on_nodes(Node {
+        gpus: 1,
+        billed_workers: 1,
+    });
+    let id = build.id();
+    let facts = WorkerFacts {
+        hardware: CLASS.into(),
+        base: None,
+        seats: 3,
+        ..worker("w", false)
+    };
+    let mut core = core_with(vec![build.clone()]);
+    let mut replica = State::default();
+    let (mut busy_ms, mut most_at_once) = (0, 0);
+    for now_ms in (1..4_000).map(|step| step * STEP_MS) {
+        if !core.workers.is_registered(&facts.id) {
+            core.register(facts.clone(), oneshot::channel().0, now_ms);
+        }
+        let held = core.workers.held.of_process(&facts.id);
+        let held = Vec::from_iter(held.map(|(token, held)| (token, held.task, held.so_far(now_ms))));
+        busy_ms += STEP_MS * u64::from(!held.is_empty());
+        for &(token, task, so_far) in &held {
+            let leased = &core.state.tasks()[&task].task;
+            assert!(
+                held.len() == 1 || matches!(&**leased, Task::Train(training) if training.can_share_gpu()),
+                "{leased}"
+            );
+            let (outcome, seconds) = run(&build, leased, 1.0);
+            if so_far.as_secs_f64() >= seconds {
+                core.complete(task, token, outcome.into(), now_ms);
+            } else {
+                core.progress(alive(&facts, task, token), now_ms);
+            }
+        }
+        let (reply, _answer) = oneshot::channel();
+        if core.workers.held.of_process(&facts.id).next().is_none() {
+            core.ask_for_work(&facts.id, Duration::from_secs(1), now_ms, reply, now_ms);
+        }
+        core.advance(now_ms);
+        for logged in &core.take().commands {
+            replica.replay(&serde_json::from_value(serde_json::json!(logged)).unwrap());
+        }
+        if held.len() > most_at_once {
+            most_at_once = held.len();
+            core = Core::new(replica.clone(), Logbook::new(None), 2, LeaseTerms::default());
+        }
+        if !core.is_running(&id) {
+            break;
+        }
+    }
+    assert_eq!(core.state.builds()[&id].phase.to_string(), "done");
+    assert_eq!(most_at_once, 3);
+    assert!(
+        core.state
+            .tasks()
+            .values()
+            .all(|record| record.attempts.len() == 1)
+    );
+    // Each share is rounded to milliseconds.
+    let paid = core.recorded_spending(&id).seconds;
+    assert!(
+        (paid - busy_ms as f64 / 1e3).abs() < 0.1,
+        "{paid} s for {busy_ms} ms"
+    );
 }

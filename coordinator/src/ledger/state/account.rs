@@ -33,9 +33,8 @@ pub struct Reading {
 }
 
 impl Account {
-    /// Adds the time of an attempt, and of the workers that lend it their GPUs.
-    pub fn add(&mut self, from_ms: u64, until_ms: u64, lenders: &[String]) {
-        let took_ms = until_ms.saturating_sub(from_ms) * (1 + lenders.len() as u64);
+    /// Adds time that an attempt has taken from this moment on.
+    pub fn add(&mut self, from_ms: u64, took_ms: u64) {
         if self.answered_at_ms.is_some_and(|at_ms| from_ms >= at_ms) {
             self.worked_after_answer_ms += took_ms;
         } else {
@@ -73,7 +72,7 @@ impl State {
         let leased = self.tasks.values().filter(|record| record.lease().is_some());
         for attempt in leased.filter_map(|record| record.attempts.last()) {
             if attempt.build == *id {
-                account.add(attempt.started_at_ms, account.reading.at_ms, &attempt.lenders);
+                account.add(attempt.started_at_ms, attempt.charged_ms(account.reading.at_ms));
             }
         }
         self.spending_with(id, account)
@@ -102,17 +101,23 @@ impl State {
             return;
         };
         for worker in attempt.lenders.iter().chain([&attempt.worker]) {
-            *self.worked_ms.entry(worker.clone()).or_default() += at_ms.saturating_sub(attempt.started_at_ms);
+            *self.worked_ms.entry(worker.clone()).or_default() += attempt.own_ms(at_ms);
         }
         if let Some(account) = self.account_mut(&attempt.build) {
-            account.add(attempt.started_at_ms, at_ms, &attempt.lenders);
+            account.add(attempt.started_at_ms, attempt.charged_ms(at_ms));
         }
+        self.tell_neighbours(task, at_ms, |beside| beside.retain(|other| other != task));
     }
 
     /// Adds the time for which an attempt went on after it had lost its lease.
     pub(super) fn charge_late(&mut self, attempt: &Attempt, at_ms: u64) {
         if let Some((failed_at_ms, account)) = attempt.failed_at_ms.zip(self.account_mut(&attempt.build)) {
-            account.add(failed_at_ms, at_ms, &attempt.lenders);
+            account.add(
+                failed_at_ms,
+                attempt
+                    .charged_ms(at_ms)
+                    .saturating_sub(attempt.charged_ms(failed_at_ms)),
+            );
         }
     }
 

@@ -1,5 +1,6 @@
 //! What the ledger knows about one task.
 
+use super::Sharing;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::Ended;
 use imgcalc_shared::task::{Failure, FailureClass, Task};
@@ -48,6 +49,9 @@ pub struct Attempt {
     /// The workers whose GPUs it uses too. Their time counts as its own does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lenders: Vec<String>,
+    /// `None` unless other attempts have run beside it on its GPU.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<Sharing>,
     /// Milliseconds since 1970.
     pub started_at_ms: u64,
     pub failure: Option<Failure>,

@@ -10,7 +10,6 @@
 use super::Layout;
 use super::draw::Draw;
 use crate::EngineError;
-use crate::transfer::Upload;
 use tch::{Device, Kind, Tensor};
 
 /// Weights of red, green and blue in JPEG's luma.
@@ -21,7 +20,6 @@ pub(super) struct Colour {
     /// Luma weights of red, green and blue for a net trained on pixels; `None` if the channels are luma and
     /// chroma.
     weights: Option<Tensor>,
-    device: Device,
 }
 
 impl Colour {
@@ -39,54 +37,62 @@ impl Colour {
         Ok(Some(Colour {
             layout: *layout,
             weights,
-            device,
         }))
     }
 
-    /// Returns new values and leaves `values` unchanged.
-    pub(super) fn apply(&self, values: &Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
-        match &self.weights {
-            Some(weights) => self.of_rgb(values, weights, draws),
-            None => self.of_luma_and_chroma(values, draws),
-        }
-    }
-
-    fn of_luma_and_chroma(&self, values: &Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
-        let gains = draws.iter().flat_map(|draw| {
-            let chroma = draw.contrast * draw.chroma;
-            [draw.contrast, chroma, chroma]
-                .into_iter()
-                .take(self.layout.channels as usize)
-        });
-        let changed = values.f_mul(&self.upload(self.layout.channels, gains)?)?;
-        let mean = self
-            .constants(values)?
-            .f_mean_dim([1_i64, 2].as_slice(), true, Kind::Float)?;
-        let rest = self.upload(1, draws.iter().map(|draw| 1.0 - draw.contrast))?;
+    /// Images × numbers × 1 × 1: the shift of the brightness, the share of the mean, and then the gains. Those are one for each channel
+    /// of luma and chroma, or else one for a colour itself and one for the luma.
+    pub(super) fn table(&self, draws: &[Draw]) -> Result<Tensor, EngineError> {
         let kind = self.layout.kind;
         let scale = match kind.quant.keeps(kind.keep) {
+            _ if self.weights.is_some() => 1.0,
             // A format without luma cannot show brightness.
             [0, ..] => 0.0,
             _ => f64::from(kind.block) / f64::from(kind.quant.step(kind.family(), 0, (0, 0)).factor),
         };
-        let shift = self.upload(1, draws.iter().map(|draw| draw.brightness * scale))?;
-        let addend = mean.f_mul(&rest.f_view([-1, 1, 1])?)?;
-        let addend = addend.f_add(&shift.f_view([-1, 1, 1])?)?;
+        let mut numbers = Vec::new();
+        for draw in draws {
+            let chroma = draw.contrast * draw.chroma;
+            numbers.extend([draw.brightness * scale, 1.0 - draw.contrast]);
+            match self.weights {
+                Some(_) => numbers.extend([chroma, draw.contrast * (1.0 - draw.chroma)]),
+                None => numbers.extend(&[draw.contrast, chroma, chroma][..self.layout.channels as usize]),
+            }
+        }
+        let numbers = Vec::from_iter(numbers.into_iter().map(|number| number as f32));
+        Ok(Tensor::f_from_slice(&numbers)?.f_view([draws.len() as i64, -1, 1, 1])?)
+    }
+
+    /// Returns new values and leaves `values` unchanged.
+    pub(super) fn apply(&self, values: &Tensor, table: &Tensor) -> Result<Tensor, EngineError> {
+        match &self.weights {
+            Some(weights) => Colour::of_rgb(values, weights, table),
+            None => self.of_luma_and_chroma(values, table),
+        }
+    }
+
+    fn of_luma_and_chroma(&self, values: &Tensor, table: &Tensor) -> Result<Tensor, EngineError> {
+        let (shift, rest) = (table.f_select(1, 0)?, table.f_select(1, 1)?);
+        let changed = values.f_mul(&table.f_narrow(1, 2, self.layout.channels)?)?;
+        let mean = self
+            .constants(values)?
+            .f_mean_dim([1_i64, 2].as_slice(), true, Kind::Float)?;
+        let addend = mean.f_mul(&rest)?.f_add(&shift)?;
         let _ = self.constants(&changed)?.f_add_(&addend)?;
         Ok(changed)
     }
 
-    fn of_rgb(&self, values: &Tensor, weights: &Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
+    fn of_rgb(values: &Tensor, weights: &Tensor, table: &Tensor) -> Result<Tensor, EngineError> {
         let luma = values
             .f_mul(weights)?
             .f_sum_dim_intlist([1_i64].as_slice(), true, Kind::Float)?;
         let mean = luma.f_mean_dim([2_i64, 3].as_slice(), true, Kind::Float)?;
-        let own = self.upload(1, draws.iter().map(|draw| draw.contrast * draw.chroma))?;
-        let lumas = self.upload(1, draws.iter().map(|draw| draw.contrast * (1.0 - draw.chroma)))?;
-        let means = self.upload(1, draws.iter().map(|draw| 1.0 - draw.contrast))?;
-        let shift = self.upload(1, draws.iter().map(|draw| draw.brightness))?;
-        let addend = luma.f_mul(&lumas)?.f_add_(&mean.f_mul(&means)?)?.f_add_(&shift)?;
-        Ok(values.f_mul(&own)?.f_add_(&addend)?)
+        let [shift, means, own, lumas] = [0, 1, 2, 3].map(|at| table.f_narrow(1, at, 1));
+        let addend = luma
+            .f_mul(&lumas?)?
+            .f_add_(&mean.f_mul(&means?)?)?
+            .f_add_(&shift?)?;
+        Ok(values.f_mul(&own?)?.f_add_(&addend)?)
     }
 
     /// The constant coefficients of luma, as a view: images × rows × columns of blocks.
@@ -96,13 +102,5 @@ impl Colour {
             .f_select(1, 0)?
             .f_slice(1, 0, None, side)?
             .f_slice(2, 0, None, side)?)
-    }
-
-    /// Uploads `each` numbers per image, as images × each × 1 × 1.
-    fn upload(&self, each: i64, numbers: impl Iterator<Item = f64>) -> Result<Tensor, EngineError> {
-        let numbers: Vec<f32> = numbers.map(|number| number as f32).collect();
-        Ok(Tensor::f_from_slice(&numbers)?
-            .f_view([-1, each, 1, 1])?
-            .upload(self.device)?)
     }
 }

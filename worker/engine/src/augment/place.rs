@@ -8,8 +8,7 @@
 use super::draw::Draw;
 use super::{Layout, masks};
 use crate::EngineError;
-use crate::transfer::Upload;
-use tch::{Device, Tensor};
+use tch::Tensor;
 
 /// One of the eight symmetries of a square: transpose first, then mirror.
 struct Symmetry {
@@ -46,26 +45,22 @@ fn along(axis: usize, draw: &Draw, layout: &Layout) -> impl Iterator<Item = (i64
     })
 }
 
-/// Moves every value to its new position. Signs and zeros are left to [`factors`].
-pub(super) fn gather(values: &Tensor, draws: &[Draw], layout: &Layout) -> Result<Tensor, EngineError> {
+/// A [`masks::table`] whose sum for a row and a column is the index of that value's source.
+pub(super) fn sources(draws: &[Draw], layout: &Layout) -> Result<Tensor, EngineError> {
+    masks::table(draws, |axis, draw| {
+        // A row of the turned image was a column before the turn.
+        let rows = (axis == 0) != symmetry(draw).transposed;
+        let step = if rows { layout.sides()[1] } else { 1 };
+        along(axis, draw, layout).map(move |(place, _)| place * step)
+    })
+}
+
+/// Moves every value from its place in [`sources`]. Signs and zeros are left to [`factors`].
+pub(super) fn gather(values: &Tensor, sources: &Tensor, layout: &Layout) -> Result<Tensor, EngineError> {
     let [height, width] = layout.sides();
-    let places = |axis| -> Result<Tensor, EngineError> {
-        let mut places = Vec::with_capacity(draws.len() * layout.sides()[axis] as usize);
-        for draw in draws {
-            // A row of the turned image was a column before the turn.
-            let rows = (axis == 0) != symmetry(draw).transposed;
-            let step = if rows { width } else { 1 };
-            places.extend(along(axis, draw, layout).map(|(place, _)| place * step));
-        }
-        Ok(Tensor::f_from_slice(&places)?.upload(values.device())?)
-    };
-    let images = draws.len() as i64;
-    let (rows, columns) = (places(0)?, places(1)?);
-    let (rows, columns) = (
-        rows.f_view([images, height, 1])?,
-        columns.f_view([images, 1, width])?,
-    );
-    let index = rows.f_add(&columns)?.f_view([images, 1, height * width])?;
+    let images = values.size()[0];
+    let [rows, columns] = masks::axes(sources, layout)?;
+    let index = rows.f_add(&columns)?.f_reshape([images, 1, height * width])?;
     let index = index.f_expand([images, layout.channels, height * width], false)?;
     let moved = values
         .f_reshape([images, layout.channels, height * width])?
@@ -73,9 +68,9 @@ pub(super) fn gather(values: &Tensor, draws: &[Draw], layout: &Layout) -> Result
     Ok(moved.f_view([images, layout.channels, height, width])?)
 }
 
-/// Factors to multiply by after [`gather`]: images × 1 × rows × columns.
-pub(super) fn factors(draws: &[Draw], layout: &Layout, device: Device) -> Result<Tensor, EngineError> {
-    masks::outer(draws, layout, device, |axis, draw| {
+/// A [`masks::table`] of the factors to multiply by after [`gather`].
+pub(super) fn factors(draws: &[Draw], layout: &Layout) -> Result<Tensor, EngineError> {
+    masks::table(draws, |axis, draw| {
         along(axis, draw, layout).map(|(_, factor)| factor)
     })
 }

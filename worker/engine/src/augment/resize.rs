@@ -12,7 +12,6 @@ use super::Layout;
 use super::draw::Draw;
 use crate::EngineError;
 use crate::data::dct;
-use crate::transfer::Upload;
 use tch::{Device, Kind, Tensor};
 
 /// Limit on the total size of the matrices for one training.
@@ -34,7 +33,6 @@ pub(super) struct Resize {
     factors: Option<Tensor>,
     mask: Option<Tensor>,
     channels: i64,
-    device: Device,
 }
 
 impl Resize {
@@ -79,20 +77,31 @@ impl Resize {
             factors: layout.kind.factors(layout.blocks, device)?,
             mask: layout.kind.mask(layout.blocks, Kind::Float, device)?,
             channels: layout.channels,
-            device,
         })
+    }
+
+    /// The places of the matrices: first that for the columns of each image, and then that for the rows of each of its channels.
+    pub(super) fn table(&self, draws: &[Draw]) -> Result<Tensor, EngineError> {
+        let places = |axis: usize, times: i64| {
+            let place = move |draw: &Draw| self.axes[axis].place(draw.crop.size[axis]);
+            draws
+                .iter()
+                .flat_map(move |draw| (0..times).map(move |_| place(draw)))
+        };
+        let places: Vec<i64> = places(1, 1)
+            .chain(places(0, self.channels))
+            .collect::<Result<_, _>>()?;
+        Ok(Tensor::f_from_slice(&places)?)
     }
 
     /// Resizes each image's window, which is in the upper left corner, to the full image. Values that the format
     /// does not keep remain; see [`Resize::mask`].
-    pub(super) fn apply(&self, values: &Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
-        let images = draws.len() as i64;
-        let matrices = |axis: usize, times: i64| -> Result<Tensor, EngineError> {
-            let place = |draw: &Draw| self.axes[axis].place(draw.crop.size[axis]);
-            let places = draws.iter().flat_map(|draw| (0..times).map(move |_| place(draw)));
-            let places = places.collect::<Result<Vec<i64>, EngineError>>()?;
-            let places = Tensor::f_from_slice(&places)?.upload(self.device)?;
-            Ok(self.axes[axis].matrices.f_index_select(0, &places)?)
+    pub(super) fn apply(&self, values: &Tensor, table: &Tensor) -> Result<Tensor, EngineError> {
+        let images = values.size()[0];
+        let matrices = |axis: usize, first: i64, count: i64| {
+            self.axes[axis]
+                .matrices
+                .f_index_select(0, &table.f_narrow(0, first, count)?)
         };
         let scaled = self
             .factors
@@ -103,11 +112,11 @@ impl Resize {
         let size = values.size();
         let [height, width] = [size[2], size[3]];
         // One matrix per image serves the columns of all its channels; the rows need one per channel.
-        let columns = matrices(1, 1)?.f_transpose(1, 2)?;
+        let columns = matrices(1, 0, images)?.f_transpose(1, 2)?;
         let wide = values
             .f_reshape([images, self.channels * height, width])?
             .f_bmm(&columns)?;
-        let rows = matrices(0, self.channels)?;
+        let rows = matrices(0, images, images * self.channels)?;
         let high = rows.f_bmm(&wide.f_view([images * self.channels, height, width])?)?;
         let resized = high.f_view([images, self.channels, height, width])?;
         match &self.factors {

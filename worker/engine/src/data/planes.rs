@@ -73,7 +73,7 @@ impl Planes {
     }
 
     /// `len` consecutive images, in the same memory.
-    pub(super) fn part(&self, start: usize, len: usize) -> Result<Planes, EngineError> {
+    pub fn part(&self, start: usize, len: usize) -> Result<Planes, EngineError> {
         Ok(Planes {
             held: self.held.f_narrow(0, start as i64, len as i64)?,
             ..self.clone()

@@ -1,9 +1,8 @@
 //! The forward pass of a net: its layers, bound to views of a network's variables.
 
+use super::noise::{Choice, Noise};
 use crate::EngineError;
-use crate::transfer::Upload;
 use imgcalc_shared::net::{Activation, Layer, Window};
-use imgcalc_shared::random::Random;
 use std::collections::BTreeMap;
 use tch::{TchError, Tensor};
 
@@ -12,9 +11,9 @@ const CHANNELS_LAST_MIN: i64 = 16;
 
 /// The purpose of a forward pass.
 pub(crate) enum Pass<'a> {
-    /// Training: normalisation layers use the batch statistics and update the running statistics; dropout draws from this
-    /// generator.
-    Train(&'a mut Random),
+    /// Training: normalisation layers use the batch statistics and update the running statistics; dropout gets its
+    /// masks from here.
+    Train(&'a mut dyn Noise),
     /// Inspection: normalisation layers use the batch statistics, nothing is dropped, and the callback sees each
     /// activation's output.
     Look(&'a mut Look<'a>),
@@ -271,19 +270,19 @@ impl Node {
 
 /// During training, multiplies the values by a dropout mask with this shape and drop probability.
 fn dropped(x: &Tensor, mask: &[i64], probability: f64, pass: &mut Pass) -> Result<Tensor, TchError> {
-    match pass {
-        Pass::Train(random) if probability > 0.0 => {
-            let kept = random.dropout_factors(mask.iter().product::<i64>() as usize, probability);
-            let kept = Tensor::f_from_slice(&kept)?.f_view(mask)?;
-            x.f_mul(&kept.upload(x.device())?)
+    let kept = match pass {
+        Pass::Train(noise) if probability > 0.0 => {
+            noise.choose(Choice::Mask(mask.into(), probability), x.device())?
         }
-        _ => Ok(x.shallow_clone()),
-    }
+        _ => None,
+    };
+    kept.map_or_else(|| Ok(x.shallow_clone()), |kept| x.f_mul(&kept))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use imgcalc_shared::random::Random;
     use tch::{Device, Kind};
 
     fn run(layer: Layer, x: &Tensor, pass: Pass) -> Tensor {

@@ -6,6 +6,7 @@
 //! hides buffers) and adds the marker method that is checked here.
 
 use super::graph::Pass;
+use super::noise::Choice;
 use crate::EngineError;
 use crate::container::Refusal;
 use imgcalc_shared::envelope::higher_version;
@@ -143,9 +144,9 @@ impl Script {
         jit::f_set_graph_executor_optimize(false)?;
         let module = self.switch(matches!(pass, Pass::Train(_)))?;
         let _alone;
-        if let Pass::Train(random) = pass {
+        if let Pass::Train(noise) = pass {
             _alone = GENERATOR.lock().unwrap_or_else(PoisonError::into_inner);
-            tch::manual_seed(random.next() as i64);
+            noise.choose(Choice::Seed, input.device())?;
         }
         let run = |input: &Tensor| module.borrow().forward_ts(std::slice::from_ref(input));
         run(input).map_err(|error| fault(&format!("rejects images of shape {:?}", input.size()), error))

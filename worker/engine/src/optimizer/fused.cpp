@@ -97,32 +97,40 @@ extern "C" const char *imgcalc_copy_each(at::Tensor *const *to, at::Tensor *cons
     });
 }
 
-// Both steps change nothing if `overflow` is given and holds 1.
+// Both steps change nothing if `overflow` is given and holds 1. If `schedule` is given, the learning rate and the step's number are
+// read from it, on the device.
 extern "C" const char *imgcalc_sgd(at::Tensor *const *leaves, at::Tensor *const *momenta, size_t count,
                                    double weight_decay, double momentum, double learning_rate,
-                                   const at::Tensor *overflow) {
+                                   const at::Tensor *schedule, const at::Tensor *overflow) {
     return guarded([&] {
         Reached reached(leaves, count);
         // libtorch refuses a state if there is no momentum.
         Tensors states = momentum == 0.0 ? Tensors() : reached.of(momenta);
-        at::_fused_sgd_(reached.leaves, reached.gradients, states, weight_decay, momentum, learning_rate,
-                        /*dampening=*/0.0, /*nesterov=*/false, /*maximize=*/false, /*is_first_step=*/false,
-                        /*grad_scale=*/std::nullopt, optional(overflow));
+        const auto step = [&](const auto &rate) {
+            at::_fused_sgd_(reached.leaves, reached.gradients, states, weight_decay, momentum, rate,
+                            /*dampening=*/0.0, /*nesterov=*/false, /*maximize=*/false, /*is_first_step=*/false,
+                            /*grad_scale=*/std::nullopt, optional(overflow));
+        };
+        schedule ? step(schedule->select(0, 0)) : step(learning_rate);
     });
 }
 
 extern "C" const char *imgcalc_adamw(at::Tensor *const *leaves, at::Tensor *const *first,
                                      at::Tensor *const *second, size_t count, double number,
                                      double weight_decay, double first_decay, double second_decay,
-                                     double epsilon, double learning_rate, const at::Tensor *overflow) {
+                                     double epsilon, double learning_rate, const at::Tensor *schedule,
+                                     const at::Tensor *overflow) {
     return guarded([&] {
         Reached reached(leaves, count);
         if (reached.leaves.empty()) return;
         Tensors firsts = reached.of(first), seconds = reached.of(second);
-        const at::Tensor step = at::full({}, number, reached.leaves.front().options());
-        const Tensors steps(reached.leaves.size(), step);
-        at::_fused_adamw_(reached.leaves, reached.gradients, firsts, seconds, {}, steps, learning_rate,
-                          first_decay, second_decay, weight_decay, epsilon, /*amsgrad=*/false,
-                          /*maximize=*/false, /*grad_scale=*/std::nullopt, optional(overflow));
+        const Tensors steps(reached.leaves.size(),
+                            schedule ? schedule->select(0, 1) : at::full({}, number, reached.leaves.front().options()));
+        const auto step = [&](const auto &rate) {
+            at::_fused_adamw_(reached.leaves, reached.gradients, firsts, seconds, {}, steps, rate,
+                              first_decay, second_decay, weight_decay, epsilon, /*amsgrad=*/false,
+                              /*maximize=*/false, /*grad_scale=*/std::nullopt, optional(overflow));
+        };
+        schedule ? step(schedule->select(0, 0)) : step(learning_rate);
     });
 }

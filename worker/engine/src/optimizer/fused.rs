@@ -10,8 +10,10 @@ use tch::Tensor;
 
 /// Hyper-parameters that all optimisers use.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Factors {
+pub(super) struct Factors<'a> {
     pub(super) learning_rate: f64,
+    /// Takes the place of the learning rate and of the step's number; see [`super::Optimizer::step_by`].
+    pub(super) schedule: Option<&'a Tensor>,
     pub(super) weight_decay: f64,
     /// Momentum for SGD, or the decay rate for AdamW's first moment.
     pub(super) momentum: f64,
@@ -38,6 +40,7 @@ unsafe extern "C" {
         weight_decay: f64,
         momentum: f64,
         learning_rate: f64,
+        schedule: *const c_void,
         overflow: *const c_void,
     ) -> *const c_char;
     fn imgcalc_adamw(
@@ -51,6 +54,7 @@ unsafe extern "C" {
         second_decay: f64,
         epsilon: f64,
         learning_rate: f64,
+        schedule: *const c_void,
         overflow: *const c_void,
     ) -> *const c_char;
 }
@@ -118,6 +122,7 @@ pub(super) fn sgd(
             factors.weight_decay,
             factors.momentum,
             factors.learning_rate,
+            address(factors.schedule),
             address(overflow),
         )
     })
@@ -147,6 +152,7 @@ pub(super) fn adamw(
             second_decay,
             epsilon,
             factors.learning_rate,
+            address(factors.schedule),
             address(overflow),
         )
     })

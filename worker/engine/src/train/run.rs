@@ -1,5 +1,6 @@
 //! A running training: the state that changes from step to step.
 
+mod captured;
 pub(super) mod checkpoint;
 mod step;
 
@@ -15,6 +16,7 @@ use crate::data::{Feed, Feeds, Input, Moments, Standardisation};
 use crate::net::{Definition, Network};
 use crate::optimizer::Optimizer;
 use crate::{EngineError, detector, device, evaluate, weights};
+use captured::Launches;
 use checkpoint::TrainingInputs;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::dataset::class_sizes;
@@ -48,6 +50,8 @@ struct Unseen {
 }
 
 pub(crate) struct Run<'a> {
+    /// Dropped first, so that it can wait for the kernels that use the other fields.
+    launches: Launches,
     pub(crate) course: Course<'a>,
     pub(crate) identity: TrainingInputs,
     pub(crate) network: Network,
@@ -85,7 +89,7 @@ pub(crate) struct Run<'a> {
     images_here: u64, // since this process started or resumed the training
     steps_here: u64,
     time_here: Duration,
-    /// The images and the time until a GPU's first loss was read. cuDNN searches for its algorithms in those steps.
+    /// The images and the time until a GPU's first loss was read. Those steps load kernels and capture the graph.
     warm_up: Option<(u64, Duration)>,
 }
 
@@ -169,6 +173,7 @@ impl<'a> Run<'a> {
         let mixer = |mix| Mixer::new(mix, hyper, (blocks, &standard), device);
         Ok(Run {
             mixer: feeds.train.mix.clone().map(mixer).transpose()?,
+            launches: Launches::default(),
             gate,
             top5_accuracy: None,
             course,
@@ -250,6 +255,9 @@ impl<'a> Run<'a> {
                 )?;
             }
             let loss = self.step(&values, &labels, done)?;
+            if let Some(text) = self.launches.note.take() {
+                observer.note(&text);
+            }
             let images = places(done).count() as u64;
             self.unseen.push(Unseen { step, images, loss });
             self.present.step = step;
@@ -418,6 +426,7 @@ impl<'a> Run<'a> {
         let state = self.course.leg.map(|_| checkpoint::write(&self));
         let (warm_up_images, warm_up_time) = self.warm_up.unwrap_or_default();
         let timed_images = self.images_here - warm_up_images;
+        let image_seconds = (self.time_here - warm_up_time).as_secs_f64().max(1e-9) / timed_images as f64;
         Ok(Trained {
             weights: weights::write(
                 net,
@@ -434,7 +443,7 @@ impl<'a> Run<'a> {
             detected,
             parameters: self.network.parameters(),
             image_seconds: (self.course.hyper.tuning.is_some() && timed_images > 0)
-                .then(|| (self.time_here - warm_up_time).as_secs_f64().max(1e-9) / timed_images as f64),
+                .then(|| self.launches.image_seconds_alone().unwrap_or(image_seconds)),
             curve: self.curve.split_off(self.course.after() as usize),
         })
     }

@@ -7,6 +7,7 @@ use crate::{agent, hardware, onnx_runtime};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, memory, nets};
+use imgcalc_infer::batches::BATCH_MAX;
 use imgcalc_infer::net::Net;
 use imgcalc_infer::steps::Steps;
 use imgcalc_infer::{Device, Predictor, Runtime, as_net_time, planes, take_net_time};
@@ -20,6 +21,8 @@ use std::time::Duration;
 
 /// One lane decodes while the other has the GPU.
 const LANES_OF_GPU: usize = 2;
+/// A classifier of our own is so fast that further lanes upload, and turn answers into rows.
+const LANES_OF_FAST_GPU: usize = 4;
 /// The memory that a core is taken to need for its files and pictures.
 const CORE_BYTES: u64 = 64 << 20;
 
@@ -119,7 +122,13 @@ impl Predictors {
         let mut steps = open_steps(&runtime, nets, &files)?;
         let mut image_seconds = warm_seconds(&runtime, &mut steps.last);
         let pace = if runtime.has_gpu_batches() {
-            Pace::on_gpus(steps.last.devices().used.len(), cores)
+            let pace = Pace::on_gpus(steps.last.devices().used.len(), cores);
+            let lanes = if steps.last.batches.largest() > BATCH_MAX {
+                std::env::var("X_LANES").map_or(LANES_OF_FAST_GPU, |text| text.parse().unwrap()) * pace.gpus
+            } else {
+                pace.lanes
+            };
+            Pace { lanes, ..pace }
         } else {
             pace_within_memory(cores, before, &files)
         };

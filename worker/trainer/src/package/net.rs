@@ -131,19 +131,26 @@ impl LoadedNet {
         })
     }
 
-    /// The package of a single net in floats. `bodies` keeps the layers for each shape, because exporting a script takes seconds.
+    /// The package of a single net in floats of this precision. `bodies` keeps the layers for each shape, because exporting a script
+    /// takes seconds.
     pub(crate) fn float_file(
         &self,
+        precision: Precision,
         bodies: &mut BTreeMap<(Digest, training::InputShape), Vec<u8>>,
     ) -> anyhow::Result<Vec<u8>> {
         let member = &self.members[0];
-        let body = match bodies.entry((member.digest, self.package.shape())) {
+        let package = self.package_in(precision);
+        let body = match bodies.entry((member.digest, package.shape())) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
-            btree_map::Entry::Vacant(place) => place.insert(self.body(member)?),
+            btree_map::Entry::Vacant(place) => place.insert(self.body(member, precision)?),
         };
-        Ok(member
-            .predictor
-            .package(&self.package, self.definition.net(), body)?)
+        Ok(member.predictor.package(&package, self.definition.net(), body)?)
+    }
+
+    fn package_in(&self, precision: Precision) -> Package {
+        let mut package = self.package.clone();
+        package.variant.precision = precision;
+        package
     }
 
     /// The same net for the pixels of images of this size.
@@ -187,7 +194,7 @@ impl LoadedNet {
     /// The body of a single classifier. Fails unless it gives the engine's logits.
     pub(super) fn checked_body(&self, runtime: &Runtime, sample: &[Picture]) -> anyhow::Result<Vec<u8>> {
         let member = &self.members[0];
-        let body = self.body(member)?;
+        let body = self.body(member, Precision::Float32)?;
         let file = member
             .predictor
             .package(&self.package, self.definition.net(), &body)?;
@@ -195,10 +202,17 @@ impl LoadedNet {
         Ok(body)
     }
 
-    fn body(&self, member: &Member) -> anyhow::Result<Vec<u8>> {
-        match self.definition.script() {
-            Some(script) => python::export(script, member.weights.as_deref(), self.package.shape()),
-            None => Ok(member.predictor.body(&self.package, self.definition.net())?),
+    /// In float16, or else in float32.
+    fn body(&self, member: &Member, precision: Precision) -> anyhow::Result<Vec<u8>> {
+        let Some(script) = self.definition.script() else {
+            return Ok(member
+                .predictor
+                .body(&self.package_in(precision), self.definition.net())?);
+        };
+        let body = python::export(script, member.weights.as_deref(), self.package.shape())?;
+        match precision {
+            Precision::Float16 => python::halve_model(&body),
+            Precision::Float32 | Precision::Int8 => Ok(body),
         }
     }
 
@@ -210,12 +224,11 @@ impl LoadedNet {
     ) -> anyhow::Result<Vec<Vec<u8>>> {
         let net = self.definition.net();
         let shape = self.package.shape();
-        let body = self.body(member)?;
+        let body = self.body(member, precisions[0])?;
         let file = |&precision: &Precision| {
-            let mut package = self.package.clone();
-            package.variant.precision = precision;
+            let package = self.package_in(precision);
             let body = match precision {
-                Precision::Float32 => &body,
+                Precision::Float32 | Precision::Float16 => &body,
                 Precision::Int8 => {
                     let values = stored::planes(&sample[..sample.len().min(CALIBRATION_IMAGES)], self.input)?;
                     &python::quantise(&body, &member.predictor.pictures(&self.planes(&values)?)?, shape)?
@@ -254,13 +267,17 @@ impl LoadedNet {
         subset: Subset,
     ) -> anyhow::Result<(Answers, Vec<f32>)> {
         let Images { base, manifest, .. } = images;
+        let at_once = served
+            .as_ref()
+            .map_or(0, |served| served.images_at_once())
+            .max(BATCH_MAX);
         let mut predictions = Predictions::of(self.package.variant.finds);
         for run in manifest
             .subset(subset)
             .into_iter()
             .flat_map(|range| manifest.cut(&range))
         {
-            for pictures in dataset::load_pictures(base, manifest, run)?.chunks(BATCH_MAX) {
+            for pictures in dataset::load_pictures(base, manifest, run)?.chunks(at_once) {
                 let values = stored::planes(pictures, self.input)?;
                 let Some(served) = &mut served else {
                     if let [only] = &self.members[..] {

@@ -1,7 +1,9 @@
 //! Times packages in the predictor: from the bytes that a client sends to the answers, as they will be served. On one core, the clock
 //! is the thread's CPU time, because other work would interrupt a slow net more often than a fast one. Otherwise it is the wall clock.
 
+use bytes::Bytes;
 use imgcalc_codec::batch::Batch;
+use imgcalc_codec::column::{self, Footer, Header};
 use imgcalc_codec::{Picture, Transform, prepare};
 
 use imgcalc_infer::steps::Steps;
@@ -37,6 +39,8 @@ pub(crate) enum Sent {
 pub(crate) struct Timed {
     predictor: Predictor,
     sent: Sent,
+    /// For a GPU, a full batch of encoded images as one row group. All cores decode those, as they do files.
+    columns: Option<Bytes>,
     batch: usize,
     clock: fn() -> Duration,
 }
@@ -99,6 +103,24 @@ impl Sent {
         }
     }
 
+    /// So many of its images as a row group, repeating them if need be. `None` for files.
+    fn columns(&self, images: usize) -> anyhow::Result<Option<Bytes>> {
+        let Sent::Encoded(package, values) = self else {
+            return Ok(None);
+        };
+        let header = Header {
+            family: package.format.family(),
+            quant: package.format.quant(),
+            size: package.size,
+            channels: package.channels,
+            keep: package.format.keep(),
+            first_image: 0,
+            images: images as u32,
+        };
+        let values = Vec::from_iter(values.iter().cycle().take(images).cloned());
+        Ok(Some(column::write(&header, &values)?.into()))
+    }
+
     /// The files in a request for the first images.
     fn request(&self, images: usize) -> anyhow::Result<Vec<Vec<u8>>> {
         Ok(match self {
@@ -106,7 +128,7 @@ impl Sent {
                 let values = Vec::from_iter(values[..images].iter().map(Vec::as_slice));
                 vec![prepare::batch(&values, package, 0..package.format.keep())?]
             }
-            Sent::Files(files) => files[..images].to_vec(),
+            Sent::Files(files) => files.iter().cycle().take(images).cloned().collect(),
         })
     }
 }
@@ -120,9 +142,17 @@ impl Timed {
         let mut timed = Timed {
             predictor,
             sent,
+            columns: None,
             batch: 1,
             clock: if has_one_thread { cpu_time } else { wall_time },
         };
+        if serving.has_gpu() {
+            // Every other size would cost a GPU another set of plans.
+            timed.batch = (serving.batch as usize).min(timed.predictor.last_net().batches.largest());
+            timed.columns = timed.sent.columns(timed.batch)?;
+            timed.run(timed.batch)?;
+            return Ok(timed);
+        }
         let alone_us = timed.run(1)?.total_us().min(timed.run(1)?.total_us());
         let fitting = (1e6 * BATCH_TIME.as_secs_f64() / alone_us) as usize;
         let most = timed.sent.len().min(serving.batch as usize).max(1);
@@ -144,9 +174,24 @@ impl Timed {
 
     /// The time per image in one batch.
     fn run(&mut self, images: usize) -> anyhow::Result<InferenceTime> {
-        let request = self.sent.request(images)?;
+        let request = if self.columns.is_some() {
+            Vec::new()
+        } else {
+            self.sent.request(images)?
+        };
         let begin = (self.clock)();
         let mut inputs = Vec::new();
+        if let Some(object) = &self.columns {
+            let format = self.predictor.package().format;
+            let footer = Footer::read(object.len() as u64, object)?;
+            let places = Vec::from_iter(0..images as u32);
+            inputs.extend(
+                footer
+                    .images(object.clone(), format.keep(), format.quant(), &places)?
+                    .into_iter()
+                    .map(Input::Column),
+            );
+        }
         for file in request {
             match self.sent {
                 Sent::Files(_) => inputs.push(Input::File(file.into())),

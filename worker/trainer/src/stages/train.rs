@@ -3,6 +3,7 @@
 pub(super) mod checkpoints;
 mod companions;
 pub(super) mod head;
+mod held;
 mod images;
 mod keys;
 pub(super) mod lessons;
@@ -122,6 +123,10 @@ pub(super) fn run(
         context.base.put(&key, state)
     });
     let sizes = feeds.validation.class_sizes();
+    if held::is_on_gpu() {
+        let images_per_second = trained.image_seconds.map(|seconds| seconds.recip().round());
+        tracing::info!(task = id.0.short(), images_per_second, "the training has ended");
+    }
     Ok(Outcome::Train(Trained {
         weights,
         loss: trained.loss,
@@ -156,8 +161,11 @@ pub(super) fn with_fitting_batch<T>(
     let mut hyper = hyper.clone();
     loop {
         match train(&hyper, watch) {
-            // The task starts again and reads its images in windows, which does not change its result.
-            Err(failure) if failure.class == FailureClass::OutOfMemory && images.is_large() => {
+            // The task starts again and reads its images in windows or waits for the GPU, which does not change its result.
+            Err(failure)
+                if failure.class == FailureClass::OutOfMemory
+                    && (images.is_large() || images.is_contended) =>
+            {
                 return Err(failure);
             }
             // Images from earlier trainings may occupy up to half of the memory.
@@ -258,6 +266,7 @@ pub(super) struct Watch<'a> {
     pub(super) checkpoints: Checkpoints,
     /// The task ends after this epoch, counted over the whole training.
     until: u32,
+    has_progress: bool,
 }
 
 impl<'a> Watch<'a> {
@@ -266,6 +275,7 @@ impl<'a> Watch<'a> {
             observer,
             checkpoints,
             until,
+            has_progress: false,
         }
     }
 }
@@ -280,6 +290,9 @@ impl imgcalc_engine::Observer for Watch<'_> {
             device_free_bytes = imgcalc_engine::device_memory().map(|memory| memory.free_bytes),
             "training"
         );
+        if !std::mem::replace(&mut self.has_progress, true) && held::is_on_gpu() {
+            tracing::info!(task = self.checkpoints.task.0.short(), "the training has begun");
+        }
         self.observer.progress(progress);
     }
 

@@ -71,9 +71,10 @@ pub(crate) struct Args {
     /// Try only one early step, with this keep.
     #[arg(long, value_name = "N", requires = "incremental")]
     first_keep: Option<u16>,
-    /// The numbers that the net computes with. int8 is faster on a CPU, and is calibrated on training images.
-    #[arg(long, default_value = "float32")]
-    precision: PrecisionArg,
+    /// The numbers that the net computes with. int8 is faster on a CPU, and is calibrated on training images. float16 is faster on a GPU,
+    /// and is tested on one; a net that it harms keeps float32 [default: float16 if the search was for a GPU, otherwise float32].
+    #[arg(long)]
+    precision: Option<PrecisionArg>,
     /// Maximum loss of accuracy due to --incremental and --precision together, against the net without them. After a confirmation
     /// with such a limit, it applies against the reference too. It holds with 95 % certainty [default: that of the confirmation, or else 1%].
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
@@ -91,6 +92,7 @@ pub(crate) struct Args {
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
 enum PrecisionArg {
     Float32,
+    Float16,
     Int8,
 }
 
@@ -137,6 +139,6 @@ impl Args {
 
     /// Whether accuracy may be traded for time.
     fn has_levers(&self) -> bool {
-        self.incremental || self.precision == PrecisionArg::Int8
+        self.incremental || self.precision == Some(PrecisionArg::Int8)
     }
 }

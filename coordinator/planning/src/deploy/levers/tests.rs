@@ -55,6 +55,7 @@ fn delivered(
     };
     let delivery = Delivery {
         serving: imgcalc_shared::serving::Serving::one_core(32),
+        precisions: Vec::new(),
         packages: vec![
             vec![
                 measured(60, cost(600.0, 100.0)),

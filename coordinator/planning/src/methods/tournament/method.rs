@@ -79,16 +79,16 @@ impl Method for Tournament {
             ServingDevice::Cpu
         };
         MethodFacts {
-            release: Release::V0_6,
+            release: Release::V0_6.max(Release::V0_7.when(self.gpu_serving.is_some())),
             has_baselines: false,
             divides_budget: true,
             keeps_answer: true,
             times_nets: true,
-            serving: build.joint.map(|joint| Serving {
+            serving: self.gpu_serving.or(build.joint.map(|joint| Serving {
                 device: joint.serve_on.unwrap_or(own_device),
                 cores: joint.serve_cores.unwrap_or(1),
                 batch: build.batch.min(Serving::BATCH_MAX),
-            }),
+            })),
             // No limit is judged by the profile, so a CPU need not spend long on it.
             profiled_batch_max: if has_gpu(build) {
                 Serving::BATCH_MAX

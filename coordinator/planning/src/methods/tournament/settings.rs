@@ -1,6 +1,7 @@
 //! What a build needs for a tournament, and which specs get one.
 
 use super::chain::effort::CHOOSING_IMAGES;
+use super::gpu::has_gpu;
 use crate::build::Build;
 use crate::methods::joint::spec::has_usual_trials;
 use crate::search::NetAlgorithm;
@@ -9,7 +10,7 @@ use imgcalc_shared::dataset::UNLABELLED;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::net::{ScriptFacts, WeightsFacts};
-use imgcalc_shared::serving::ServingDevice;
+use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::task::{Start, Unlabelled};
 use imgcalc_shared::training::{Net, Normalisation, Representation, WholeNet};
 use serde::{Deserialize, Serialize};
@@ -48,6 +49,9 @@ pub struct Tournament {
     pub unlabelled: Option<Unlabelled>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Previous<WeightsFacts>>,
+    /// How its nets are timed if they will be served on a GPU.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu_serving: Option<Serving>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -299,6 +303,7 @@ pub(crate) fn resolve(
         }),
         unlabelled: unlabelled(spec, surroundings)?,
         previous: previous(spec, build, surroundings)?,
+        gpu_serving: gpu_serving(build),
         ..Tournament::default()
     };
     for net in spec.shelf() {
@@ -313,6 +318,25 @@ pub(crate) fn resolve(
         }
     }
     Ok(Some(tournament))
+}
+
+/// Whoever serves on a GPU has its cores to decode with, and sends large batches.
+fn gpu_serving(build: &Build) -> Option<Serving> {
+    let joint = build.joint?;
+    let is_on_gpu = joint
+        .serve_on
+        .map_or(has_gpu(build), |device| device == ServingDevice::Cuda);
+    is_on_gpu.then(|| Serving {
+        device: ServingDevice::Cuda,
+        cores: joint
+            .serve_cores
+            .unwrap_or(build.threads.clamp(1, Serving::CORES_MAX)),
+        batch: build.batch.min(if build.net.detector().is_some() {
+            Serving::BATCH_MAX
+        } else {
+            Serving::GPU_BATCH_MAX
+        }),
+    })
 }
 
 fn unlabelled(spec: &Spec, surroundings: &Surroundings) -> Result<Option<Unlabelled>, FieldError> {

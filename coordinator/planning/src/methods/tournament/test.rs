@@ -69,7 +69,12 @@ impl TournamentPlanner<'_, '_> {
                     ..images
                 },
                 // A timing on several cores has divided the decoding among them already.
-                cores: if self.joint.serve_cores > Some(1) {
+                cores: if self
+                    .draft
+                    .build
+                    .serving()
+                    .is_some_and(|serving| serving.cores > 1)
+                {
                     1
                 } else {
                     self.request.cores

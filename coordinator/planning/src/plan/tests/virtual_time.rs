@@ -124,7 +124,14 @@ impl Run {
                 let spans = vec![(0, (1e3 * *so_far) as u64)];
                 let ended = Ended {
                     order: self.results.len() as u64 + 1,
-                    took: Some((id.clone(), MachineTime { spans, lent_ms: 0 })),
+                    took: Some((
+                        id.clone(),
+                        MachineTime {
+                            spans,
+                            lent_ms: 0,
+                            shared_ms: 0,
+                        },
+                    )),
                     outcome: match &planned.task {
                         task @ (Task::ProfileExecute(_)
                         | Task::ProfileTraining(_)

@@ -80,6 +80,7 @@ fn unfold_in(search: &Search, slots: &Slots, salt: u64, known: &BTreeMap<LegKey,
         let took = MachineTime {
             spans: vec![(60_000 * order.saturating_sub(3), 60_000 * order)],
             lent_ms: 0,
+            shared_ms: 0,
         };
         Some(Ended {
             order,

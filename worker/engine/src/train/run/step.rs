@@ -3,6 +3,7 @@
 use super::Run;
 use crate::device::{Autocast, Tf32, has_bfloat16};
 use crate::net::Pass;
+use crate::net::noise::{Choice, Listing, Noise};
 use crate::{EngineError, schedule};
 use imgcalc_shared::random::Random;
 use imgcalc_shared::training::Precision;
@@ -21,11 +22,36 @@ impl Run<'_> {
         labels: &Tensor,
         done: u64,
     ) -> Result<Tensor, EngineError> {
+        self.optimizer_steps += 1;
+        if self.has_fixed_shapes() {
+            self.step_of_fixed_shape(values, labels, done)
+        } else {
+            self.plain_step(values, labels, done, &mut Vec::new())
+        }
+    }
+
+    /// Random draws are determined by the step number, so a checkpoint contains no random state.
+    pub(super) fn random(&self, purpose: &str, done: u64) -> Random {
+        Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"))
+    }
+
+    pub(super) fn rate(&self, done: u64) -> f64 {
+        schedule::rate(self.course.hyper, done, self.steps)
+    }
+
+    /// Draws, uploads and launches kernels as it goes. `choices` gets those of the net's pass.
+    pub(super) fn plain_step(
+        &mut self,
+        values: &Tensor,
+        labels: &Tensor,
+        done: u64,
+        choices: &mut Vec<Choice>,
+    ) -> Result<Tensor, EngineError> {
         let team = self.course.team;
         let images = values.size()[0];
         let share = team.map_or(0..images, |team| team.share(images));
         let weight = (share.end - share.start) as f64 / images as f64;
-        let loss = self.backward(values, labels, share, done);
+        let loss = self.backward(values, labels, share, done, choices);
         let loss = match team {
             Some(team) if self.steps_here < CHECKED_STEPS => team.agree(loss)?,
             _ => loss?,
@@ -42,9 +68,7 @@ impl Run<'_> {
         if let Some(gate) = &mut self.gate {
             gate.learn()?;
         }
-        let rate = schedule::rate(self.course.hyper, done, self.steps);
-        self.optimizer_steps += 1;
-        self.optimizer.step(rate, self.optimizer_steps)?;
+        self.optimizer.step(self.rate(done), self.optimizer_steps)?;
         Ok(loss)
     }
 
@@ -55,63 +79,91 @@ impl Run<'_> {
         labels: &Tensor,
         share: Range<i64>,
         done: u64,
+        choices: &mut Vec<Choice>,
     ) -> Result<Tensor, EngineError> {
-        let _fast = Tf32::allow();
-        // Random draws are determined by the step number, so a checkpoint contains no random state.
-        let random =
-            |purpose: &str| Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"));
+        let _fast = self.tf32();
         let (first, len) = (share.start, share.end - share.start);
         let (values, labels) = (values.f_narrow(0, first, len)?, &labels.f_narrow(0, first, len)?);
-        let (mut input, statistics) = self.prepare(&values, first, done, &mut random("augmentation"))?;
+        let (mut input, statistics) =
+            self.prepare(&values, first, done, &mut self.random("augmentation", done))?;
+        let mut of_gate = self.random("gate", done);
         if let Some(gate) = &mut self.gate {
-            input = gate.apply(&input, first, done, &mut random("gate"))?;
+            input = gate.apply(&input, first, done, &mut of_gate)?;
         }
-        let logits = {
-            let _narrow = self.autocast();
-            let dropout = match first {
-                0 => "dropout".into(),
-                _ => format!("dropout from image {first}"),
-            };
-            let of_piece = self
-                .course
-                .hyper
-                .tuning_steps()
-                .is_some_and(|piece| piece.keeps_statistics);
-            if of_piece || self.targets.as_ref().is_some_and(|own| own.keeps_statistics) {
-                self.network.forward(&input, Pass::Evaluate)?
-            } else {
-                self.network.forward(&input, Pass::Train(&mut random(&dropout)))?
-            }
+        let dropout = match first {
+            0 => "dropout".into(),
+            _ => format!("dropout from image {first}"),
         };
-        let mut logits = logits.f_to_kind(Kind::Float)?;
-        if let Some(offsets) = &self.offsets {
-            logits = logits.f_add(offsets)?;
-        }
-        let smoothing = self.course.hyper.label_smoothing;
+        let logits = self.logits(&input, &mut Listing(self.random(&dropout, done), choices))?;
         let loss = match self.network.detector.as_ref().zip(self.annotated.as_ref()) {
-            None if let Some(targets) = &self.targets => targets.loss(&logits, labels)?,
-            None => {
-                logits.f_cross_entropy_loss::<&Tensor>(labels, None, tch::Reduction::Mean, -100, smoothing)?
-            }
+            None => self.loss_of_classes(&logits, labels)?,
             Some((detector, annotated)) => {
-                let truth =
-                    annotated.batch(labels, first, self.augmenter.as_ref(), random("augmentation"))?;
+                let truth = annotated.batch(
+                    labels,
+                    first,
+                    self.augmenter.as_ref(),
+                    self.random("augmentation", done),
+                )?;
                 detector.loss(
                     &logits,
                     &truth,
-                    &mut random(&format!("examples from image {first}")),
+                    &mut self.random(&format!("examples from image {first}"), done),
                 )?
             }
         };
         self.optimizer.backward(&loss)?;
         if let Some(sandwich) = &self.sandwich {
             let _narrow = self.autocast();
-            sandwich.backward(&self.network, &input, &logits, &mut random("shares"))?;
+            sandwich.backward(&self.network, &input, &logits, &mut self.random("shares", done))?;
         }
         if let Some(before) = statistics {
             self.network.statistics.f_copy_(&before)?;
         }
         Ok(loss.f_detach()?)
+    }
+
+    pub(super) fn logits(&self, input: &Tensor, noise: &mut dyn Noise) -> Result<Tensor, EngineError> {
+        let of_piece = self
+            .course
+            .hyper
+            .tuning_steps()
+            .is_some_and(|piece| piece.keeps_statistics);
+        let keeps_statistics = of_piece || self.targets.as_ref().is_some_and(|own| own.keeps_statistics);
+        let pass = if keeps_statistics {
+            Pass::Evaluate
+        } else {
+            Pass::Train(noise)
+        };
+        let logits = {
+            let _narrow = self.autocast();
+            self.network.forward(input, pass)?
+        };
+        let logits = logits.f_to_kind(Kind::Float)?;
+        Ok(match &self.offsets {
+            Some(offsets) => logits.f_add(offsets)?,
+            None => logits,
+        })
+    }
+
+    pub(super) fn loss_of_classes(&self, logits: &Tensor, labels: &Tensor) -> Result<Tensor, EngineError> {
+        let smoothing = self.course.hyper.label_smoothing;
+        match &self.targets {
+            Some(targets) => targets.loss(logits, labels),
+            None => Ok(logits.f_cross_entropy_loss::<&Tensor>(
+                labels,
+                None,
+                tch::Reduction::Mean,
+                -100,
+                smoothing,
+            )?),
+        }
+    }
+
+    /// The setting holds for all threads, so trainings in 16 bits, which may run side by side, leave it alone.
+    pub(super) fn tf32(&self) -> Option<Tf32> {
+        (self.course.hyper.precision != Precision::Bf16)
+            .then(Tf32::allow)
+            .flatten()
     }
 
     /// `None` in 32 bits. Float16 needs a scaled loss, which a gate and the nets of a sandwich do not have.

@@ -8,6 +8,7 @@ use crate::stages::steady::Steady;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_data::Base;
 use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::package::Precision;
 use imgcalc_shared::profile::{InferenceTime, Timing, class_has_gpu};
 use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{AlternatingTask, Failure, Files, Storage};
@@ -83,6 +84,12 @@ pub(super) fn times(
         contents.insert(storage, files);
     }
 
+    let is_float16 = serving.has_gpu() && task.net.detector().is_none();
+    let precision = if is_float16 {
+        Precision::Float16
+    } else {
+        Precision::Float32
+    };
     let mut bodies = BTreeMap::new();
     let mut open = |storage: Storage, net: &Net, source: Option<&Vec<Vec<u8>>>| {
         let loaded = LoadedNet::untrained(base, manifest, net, &task.representation, storage.input())?;
@@ -92,7 +99,12 @@ pub(super) fn times(
             (None, Storage::Files(_)) => Sent::Files(contents[&storage].clone()),
             (None, Storage::Format(_)) => Sent::encoded(&pictures, &loaded.package)?,
         };
-        Timed::new(&runtime, serving, &loaded.float_file(&mut bodies)?, sent)
+        Timed::new(
+            &runtime,
+            serving,
+            &loaded.float_file(precision, &mut bodies)?,
+            sent,
+        )
     };
     let mut packages = Vec::new();
     for &(storage, net) in &pairs {

@@ -23,7 +23,7 @@ fn is_due(cadence: Cadence, position: Position, old: Duration) -> bool {
 #[derive(Debug)]
 pub(in crate::stages) struct Checkpoints {
     base: Base,
-    task: TaskId,
+    pub(super) task: TaskId,
     token: u64,
     cadence: Cadence,
     last: Instant,

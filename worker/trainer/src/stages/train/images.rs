@@ -5,69 +5,52 @@
 //!           a few row groups ahead          all cores         one window ahead       resident, or the current window
 //! ```
 
+use super::held::{HeldImages, Parts, Wanted, is_on_gpu};
 use super::stream::{Reader, RowGroups, Shared};
 use crate::stages::stored::{self, PIXEL_SHIFT};
 use imgcalc_data::{Base, columns, dataset};
 use imgcalc_engine::{Blocks, Feed, Feeds, Planes, Window};
 use imgcalc_shared::dataset::{Manifest, Subset};
-use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Failure, Input};
 use imgcalc_shared::training::InputShape;
 use imgcalc_worker::stages::ahead::ahead;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
 /// Default size of a window in bytes. If all images fit into one window, they stay in memory. Otherwise the
 /// order of an epoch is random only within each window, even if a GPU has room for them all. So changing this changes
 /// the results of larger trainings: bump the code version for trainings.
 pub const WINDOW_BYTES: u64 = 1 << 30;
 
-/// Maximum size in bytes of the images that are kept between trainings on a CPU.
-const KEPT_BYTES_MAX: u64 = 2 << 30;
-
-/// Images may fill a GPU until half of its memory is in use, by whichever workers share it.
-const KEPT_SHARE: u64 = 2;
-
 /// Images that stay on a GPU travel there in pieces of about this many bytes, which limits the pinned memory.
 const PIECE_BYTES: usize = 256 << 20;
 
-/// Recently used images, on the device. The next link of a chain needs a subset of them.
+/// Decides which images of a training stay on the device.
 #[derive(Debug, Default)]
 pub(crate) struct ImageCache {
-    /// Most recently used last.
-    held: Vec<Held>,
+    held: Arc<Mutex<HeldImages>>,
     /// Whether the latest training has more than a window of images on the GPU.
     is_large: bool,
     /// Whether that is no longer tried.
     only_windows: bool,
-}
-
-/// Images of one dataset in one format, or as pixels.
-#[derive(Debug)]
-struct Held {
-    dataset: Digest,
-    input: Input,
-    images: Subset,
-    /// Training, validation and test. `None` if a split is empty.
-    parts: [Option<Planes>; 3],
-}
-
-impl Held {
-    fn bytes(&self) -> u64 {
-        self.parts.iter().flatten().map(Planes::bytes).sum()
-    }
-
-    /// Whether these images are, or contain, the requested ones.
-    fn serves(&self, dataset: Digest, images: Subset, input: Input) -> bool {
-        let of_input = match (self.input, input) {
-            (Input::Format(held), Input::Format(format)) => held.serves(format),
-            (held, input) => held == input,
-        };
-        (self.dataset, self.images) == (dataset, images) && of_input
-    }
+    /// Whether other trainings may be using the GPU's memory.
+    pub(in crate::stages) is_contended: bool,
 }
 
 impl ImageCache {
+    /// One that shares its images with all other threads.
+    pub(in crate::stages) fn of_process() -> ImageCache {
+        static HELD: LazyLock<Arc<Mutex<HeldImages>>> = LazyLock::new(Arc::default);
+        ImageCache {
+            held: HELD.clone(),
+            ..ImageCache::default()
+        }
+    }
+
+    fn held(&self) -> MutexGuard<'_, HeldImages> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The splits for a training, given a dataset and its labels, and what their readers report. For `joined`, see [`runs`].
     pub(in crate::stages) fn feeds(
         &mut self,
@@ -82,25 +65,28 @@ impl ImageCache {
         let splits = runs(manifest, images, joined);
         let image_bytes = 2 * shape.values() as u64;
         let fits = |images: u64| images.saturating_mul(image_bytes) <= window_bytes;
-        let all: u64 = splits.iter().flatten().map(|run| run.len() as u64).sum();
-        let is_held = self
-            .held
-            .iter()
-            .any(|held| held.serves(manifest.digest, images, input));
-        let has_room = |room: u64| is_held || all * image_bytes <= room;
-        self.is_large = !fits(all) && !self.only_windows && self.room_on_gpu().is_some_and(has_room);
-        let parts = if joined == 0 && (fits(all) || self.is_large) {
-            self.resident(base, manifest, images, input, shape, &shared)?
+        let wanted = Wanted {
+            dataset: manifest.digest,
+            unlabelled: None,
+            input,
+            splits: splits.clone(),
+            image_bytes,
+        };
+        let fit_together = wanted.bytes() <= window_bytes;
+        self.is_large = !fit_together && !self.only_windows && self.held().fit_on_gpu(&wanted);
+        let is_large = self.is_large;
+        let images = Subset {
+            validation: images.validation.max(joined),
+            ..images
+        };
+        let parts = if (joined == 0 || is_on_gpu()) && (fit_together || is_large) {
+            let read = || read(base, manifest, (images, &splits), input, is_large || joined > 0);
+            self.held().get(&wanted, || shared.counted(base, read))?
         } else {
             if joined > 0 {
                 self.clear();
             }
             [None, None, None]
-        };
-        let is_large = self.is_large;
-        let images = Subset {
-            validation: images.validation.max(joined),
-            ..images
         };
         // Created when first needed, once for all splits, because it looks up the existing columns.
         let mut made: Option<Reader> = None;
@@ -146,44 +132,33 @@ impl ImageCache {
         Ok((feeds, shared))
     }
 
-    /// All splits on the device: taken from held images if possible, otherwise read.
-    fn resident(
+    /// Training images that `read` gives, if they fit into a window or onto the GPU. There they are kept for the next training.
+    pub(super) fn kept_if_fitting(
         &mut self,
-        base: &Base,
-        manifest: &Manifest,
-        images: Subset,
-        input: Input,
-        shape: InputShape,
-        shared: &Shared,
-    ) -> Result<[Option<Planes>; 3], Failure> {
-        let serves = |held: &Held| held.serves(manifest.digest, images, input);
-        let held = match self.held.iter().position(serves) {
-            Some(at) => self.held.remove(at),
-            None => {
-                let ranges = manifest.subset(images);
-                let count: u64 = ranges.iter().map(|range| range.len() as u64).sum();
-                // Memory is freed before the new images are read, because there may not be enough for both old and new.
-                self.make_room(count * 2 * shape.values() as u64);
-                Held {
-                    dataset: manifest.digest,
-                    input,
-                    images,
-                    parts: shared.counted(base, || read(base, manifest, images, input, self.is_large))?,
-                }
-            }
-        };
-        let seen = held
-            .parts
-            .each_ref()
-            .map(|planes| planes.as_ref().map(|planes| planes.seen_as(blocks(input))));
-        self.held.push(held);
-        let [train, validation, test] = seen.map(Option::transpose);
-        Ok([train?, validation?, test?])
+        wanted: &Wanted,
+        window_bytes: u64,
+        read: impl FnOnce() -> Result<Planes, Failure>,
+    ) -> Result<Option<Planes>, Failure> {
+        let fits = wanted.bytes() <= window_bytes;
+        let is_large = !fits && !self.only_windows && self.held().fit_on_gpu(wanted);
+        self.is_large |= is_large;
+        if !is_on_gpu() || !(fits || is_large) {
+            return fits.then(read).transpose();
+        }
+        let [train, ..] = self.held().get(wanted, || Ok([Some(read()?), None, None]))?;
+        Ok(train)
     }
 
-    /// Forgets all images. Those that a running training is using stay in memory. Returns whether any images were cached.
+    /// See [`HeldImages::clear`].
     pub(in crate::stages) fn clear(&mut self) -> bool {
-        !std::mem::take(&mut self.held).is_empty()
+        self.held().clear()
+    }
+
+    /// Makes room in main memory for images that are not kept.
+    pub(in crate::stages) fn clear_on_cpu(&mut self) {
+        if !is_on_gpu() {
+            self.clear();
+        }
     }
 
     /// Whether the latest training has more than a window of images on the GPU.
@@ -193,30 +168,8 @@ impl ImageCache {
 
     /// From now on, reads images window by window if they exceed one.
     pub(in crate::stages) fn use_windows(&mut self) {
-        *self = ImageCache {
-            only_windows: true,
-            ..ImageCache::default()
-        };
-    }
-
-    /// The bytes that images may occupy on the GPU, including those that are held. `None` on a CPU.
-    fn room_on_gpu(&self) -> Option<u64> {
-        imgcalc_engine::free_unused_memory();
-        let memory = imgcalc_engine::device_memory()?;
-        let held: u64 = self.held.iter().map(Held::bytes).sum();
-        Some((memory.free_bytes + held).saturating_sub(memory.all_bytes / KEPT_SHARE))
-    }
-
-    /// Drops the least recently used images until this many bytes fit alongside the rest.
-    fn make_room(&mut self, bytes: u64) {
-        let most = self.room_on_gpu().unwrap_or(KEPT_BYTES_MAX);
-        let mut kept = bytes;
-        let fitting = self.held.iter().rev().take_while(|held| {
-            kept = kept.saturating_add(held.bytes());
-            kept <= most
-        });
-        let fitting = fitting.count();
-        self.held.drain(..self.held.len() - fitting);
+        self.clear();
+        (self.is_large, self.only_windows) = (false, true);
     }
 }
 
@@ -297,27 +250,28 @@ pub(crate) fn blocks(input: Input) -> Blocks {
     }
 }
 
-/// All splits on the device. Unless they are large, they are read together, because they may share row groups.
+/// The splits of a subset on the device. Unless they come in pieces, they are read together, because they may share row groups.
 fn read(
     base: &Base,
     manifest: &Manifest,
-    images: Subset,
+    (images, splits): (Subset, &[Vec<Range<u32>>; 3]),
     input: Input,
-    is_large: bool,
-) -> Result<[Option<Planes>; 3], Failure> {
-    let (shape, ranges) = (shape(manifest, input)?, manifest.subset(images));
+    needs_pieces: bool,
+) -> Result<Parts, Failure> {
+    let shape = shape(manifest, input)?;
     let [train, validation, test] = match input {
-        Input::Format(format) if !is_large => {
+        Input::Format(format) if !needs_pieces => {
             let columns = columns::stored_or_made(base, manifest, format, images)?;
             let planes = |values: &[i16]| Planes::new(values, shape, blocks(input)).map_err(Failure::from);
-            columns::load_parts(base, manifest, &columns, format, ranges)?
+            columns::load_parts(base, manifest, &columns, format, manifest.subset(images))?
                 .map(|values| (!values.is_empty()).then(|| planes(&values)))
         }
         _ => {
             let reader = reader(base, manifest, images, input)?;
-            let planes =
-                |range: &Range<u32>| in_pieces(&reader, &Vec::from_iter(manifest.cut(range)), shape, input);
-            ranges.map(|range| (!range.is_empty()).then(|| planes(&range)))
+            splits.each_ref().map(|runs| {
+                let groups = Vec::from_iter(runs.iter().flat_map(|run| manifest.cut(run)));
+                (!groups.is_empty()).then(|| in_pieces(&reader, &groups, shape, input))
+            })
         }
     };
     Ok([train.transpose()?, validation.transpose()?, test.transpose()?])

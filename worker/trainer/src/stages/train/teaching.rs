@@ -1,6 +1,7 @@
 //! The training images of a net that learns from a teacher: its own, and then the unlabelled ones, each with a probability for each class.
 
-use super::images::{blocks, in_pieces, picked, reader, runs, shape};
+use super::held::Wanted;
+use super::images::{ImageCache, blocks, in_pieces, picked, reader, runs, shape};
 use super::stream::{Reader, RowGroups, Shared};
 use crate::stages::teach::likeliest;
 use imgcalc_data::{Base, dataset};
@@ -20,7 +21,7 @@ pub(in crate::stages) fn feed(
     (task, teaching): (&TrainTask, &Teaching),
     joined: u32,
     window_bytes: u64,
-    shared: &Arc<Shared>,
+    (cache, shared): (&mut ImageCache, &Arc<Shared>),
 ) -> Result<Feed, Failure> {
     let input = task.input;
     let shape = shape(manifest, input)?;
@@ -65,12 +66,16 @@ pub(in crate::stages) fn feed(
     labels.extend(of_unlabelled.chunks(classes).map(likeliest));
 
     let counts = groups.iter().map(|group| group.len() as u32).collect();
-    let mut feed = if 2 * (labels.len() * shape.values()) as u64 <= window_bytes {
-        Feed::resident(
-            shared.counted(base, || in_pieces(&read, &groups, shape, input))?,
-            labels,
-            counts,
-        )
+    let wanted = Wanted {
+        dataset: manifest.digest,
+        unlabelled: teaching.unlabelled.map(|unlabelled| unlabelled.dataset),
+        input,
+        splits: [groups.clone(), Vec::new(), Vec::new()],
+        image_bytes: 2 * shape.values() as u64,
+    };
+    let all = || shared.counted(base, || in_pieces(&read, &groups, shape, input));
+    let mut feed = if let Some(planes) = cache.kept_if_fitting(&wanted, window_bytes, all)? {
+        Feed::resident(planes, labels, counts)
     } else {
         let stream = RowGroups::new(base.clone(), read, groups, shared.clone());
         Feed::streamed(Box::new(stream), shape, blocks(input), labels, counts)

@@ -64,7 +64,7 @@ impl Args {
         let is_script = matches!(request.build.net, Net::Torchscript { .. });
         for (is_needed, work) in [
             (is_script, "export"),
-            (self.precision == PrecisionArg::Int8, "quantise"),
+            (self.precision == Some(PrecisionArg::Int8), "quantise"),
         ] {
             if is_needed {
                 block_in_place(|| worker_program::ask::<()>("can-package", [], Path::new(work)))?;

@@ -144,6 +144,12 @@ impl Shown {
                 format!("all {} training images", units::grouped(self.train_images.into())),
             ));
         }
+        if self.last.package.variant.precision == Precision::Float16 {
+            facts.push((
+                "computes in",
+                "float16, in which its accuracy was tested on a GPU".into(),
+            ));
+        }
         facts.extend(self.speed_facts());
         facts.extend(
             codebook
@@ -302,12 +308,12 @@ pub(super) fn table(levers: &Levers) -> String {
 
 fn row_name(row: &Row) -> String {
     let incremental = if row.incremental { ", incremental" } else { "" };
-    let int8 = if row.precision == Precision::Int8 {
-        ", int8"
-    } else {
-        ""
+    let numbers = match row.precision {
+        Precision::Float32 => "",
+        Precision::Float16 => ", float16",
+        Precision::Int8 => ", int8",
     };
-    format!("{}{incremental}{int8}", name(row.input))
+    format!("{}{incremental}{numbers}", name(row.input))
 }
 
 fn name(input: Storage) -> String {

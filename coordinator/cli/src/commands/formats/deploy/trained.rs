@@ -24,6 +24,9 @@ use imgcalc_shared::task::Storage;
 use std::path::Path;
 use tokio::task::block_in_place;
 
+/// The most validation images on which float16 is compared with float32.
+const COMPARED_IMAGES: u32 = 2048;
+
 /// What is known before anything is trained.
 struct Deployment<'a> {
     arguments: &'a Args,
@@ -55,12 +58,13 @@ struct Nets {
 pub(super) async fn deploy(arguments: &Args, before: &BuildView, target: &Target) -> anyhow::Result<()> {
     let deployment = Deployment::new(arguments, before)?;
     let nets = deployment.train(target).await?;
-    let order = deployment.order(&nets)?;
+    let mut order = deployment.order(&nets)?;
     // Hosts may be serving the packages from an earlier deployment, so those are replaced only at the end.
     let scratch = tempfile::tempdir()?;
     let file = scratch.path().join("order.json");
     local_files::write(&file, &serde_json::to_vec(&order)?)?;
     let delivery: Delivery = block_in_place(|| worker_program::ask("package", [], &file))?;
+    order.precisions.clone_from(&delivery.precisions);
     let levers = deployment.judge(&order, &delivery)?;
     let out = arguments
         .drop_in
@@ -205,7 +209,18 @@ impl<'a> Deployment<'a> {
         let arguments = self.arguments;
         let build = &self.before.build;
         let no_images = Subset::first(0, 0, 0);
-        let needs_test = arguments.has_levers() || !nets.is_tested || self.is_entrant;
+        let serving = build.serving().unwrap_or(Serving::one_core(Serving::BATCH_MAX));
+        let is_for_gpu = serving.has_gpu() && build.net.detector().is_none() && arguments.drop_in.is_none();
+        let precisions = match arguments.precision {
+            Some(PrecisionArg::Float16) => vec![Precision::Float16],
+            None if is_for_gpu => vec![Precision::Float16],
+            Some(PrecisionArg::Float32) | None => vec![Precision::Float32],
+            Some(PrecisionArg::Int8) => vec![Precision::Float32, Precision::Int8],
+        };
+        let needs_test = precisions == [Precision::Float16]
+            || arguments.has_levers()
+            || !nets.is_tested
+            || self.is_entrant;
         let ordered = |net| arguments.ordered(&nets.view, &self.manifest, net);
         Ok(Order {
             validation: if nets.is_choice {
@@ -215,13 +230,11 @@ impl<'a> Deployment<'a> {
             },
             base: build.base.clone(),
             nets: nets.trained.iter().map(ordered).collect::<anyhow::Result<_>>()?,
-            precisions: match arguments.precision {
-                PrecisionArg::Float32 => vec![Precision::Float32],
-                PrecisionArg::Int8 => vec![Precision::Float32, Precision::Int8],
-            },
+            precisions,
+            compared: Subset::first(0, self.manifest.splits.validation.min(COMPARED_IMAGES), 0),
             images: if needs_test { self.limit.images } else { no_images },
             reference: build.reference(),
-            serving: build.serving().unwrap_or(Serving::one_core(Serving::BATCH_MAX)),
+            serving,
             replaced_net: (nets.trained[0].net != build.net)
                 .then(|| (build.net.clone(), build.scratch.representation)),
         })

@@ -27,7 +27,8 @@ pub(super) struct TournamentArgs {
     /// With --time, the device on which the net will be served, and is timed: cpu or cuda [default: that of the workers].
     #[arg(long, value_name = "DEVICE", requires = "time", value_parser = parse_device)]
     pub(super) serve_on: Option<ServingDevice>,
-    /// With --time, the cores that will serve it. They decode the images, and on a CPU also run the net [default: 1].
+    /// With --time, the cores that will serve it. They decode the images, and on a CPU also run the net [default: 1, or for a GPU
+    /// those of a worker].
     #[arg(long, value_name = "N", requires = "time", value_parser = clap::value_parser!(u16).range(1..=i64::from(Serving::CORES_MAX)))]
     pub(super) serve_cores: Option<u16>,
     /// Seed for the first weights, the order of the images and their augmentation [default: 0].
