@@ -5,7 +5,7 @@ DEMO := target/demo
 GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
 .PHONY: help setup setup-test setup-test-all setup-lint build build-tests build-tests-all wheel wasm demo test test-all docs site release-fixture faults fuzz \
-	lint python-release bench-accuracy clean-demo simulate simulate-days dataset-sequences
+	lint python-release pack-gpu-check bench-accuracy clean-demo simulate simulate-days dataset-sequences
 
 help:
 	@echo "make demo            set up, build, and find a format and a net for Fashion-MNIST on a local cluster, in $(DEMO);"
@@ -25,6 +25,7 @@ help:
 	@echo "make simulate        run a group on simulated disks, networks and clocks; FROM=seed SEEDS=n"
 	@echo "make simulate-days   simulate days of network stalls; FROM=seed DAYS=n"
 	@echo "make dataset-sequences  change datasets at random, with races and kills; FROM=seed SEEDS=n"
+	@echo "make pack-gpu-check  pack the check of a real GPU for a machine without a network; PHOTOS=folder PART_MIB=n"
 	@echo "make clean-demo      delete $(DEMO)"
 	@echo "make bench-NAME      run a benchmark: $(BENCHES);"
 	@echo "                     SECTIONS='…' runs only these sections, QUICK=1 gives rough figures sooner. The top of its main file"
@@ -151,6 +152,12 @@ bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476
 python-release: setup
 	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host -p imgcalc-python
 	@cluster/setup/python-package.sh release python-release
+
+# PACK takes further options of pack.py, such as --capability 80 for an A100.
+pack-gpu-check: build set-up-pytorch-cpu set-up-pretrained set-up-zstandard
+	PYTHONPATH="$(CURDIR)/.deps/pretrained:$(CURDIR)/.deps/zstandard" .deps/pytorch-cpu/bin/python3 -B tests/benches/gpu_check/pack.py \
+		target/release "$(or $(PHOTOS),$(error PHOTOS must name a folder of JPEG photographs, with a folder for each class))" \
+		target/gpu-check --part-mib $(or $(PART_MIB),1024) $(PACK)
 
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats
