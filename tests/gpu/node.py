@@ -46,6 +46,16 @@ def write_images(folder: Path, count: int, side: int) -> None:
         Image.fromarray(blotches).resize((side, side), Image.Resampling.BILINEAR).save(file, quality=85)
 
 
+def write_classes(folder: Path, count: int) -> None:
+    """Tiny noisy PNG files, in a folder for each tint."""
+    random = np.random.default_rng(0)
+    for number in range(count):
+        label = number % len(COLOURS)
+        pixels = np.clip(128 + 22 * COLOURS[label] + random.normal(0, 30, (8, 8, 3)), 0, 255).astype(np.uint8)
+        (folder / str(label)).mkdir(parents=True, exist_ok=True)
+        Image.fromarray(pixels).save(folder / str(label) / f"{number}.png")
+
+
 def read_table(file: Path) -> list[dict[str, str]]:
     with file.open(newline="") as text:
         return sorted(csv.DictReader(text), key=lambda row: row["file"])

@@ -1,5 +1,7 @@
 //! The CUDA branches of the real programs, on a stand-in that computes on the CPU. Its times mean nothing.
 
+mod graphs;
+
 use super::gpu_support::{Machine, table};
 use image::ImageFormat;
 use imgcalc_tests::answers::attempts;

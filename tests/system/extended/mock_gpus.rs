@@ -56,6 +56,11 @@ fn find_and_the_doctor_use_every_gpu_and_name_a_bad_one() {
 }
 
 #[test]
+fn trainings_share_a_gpu_and_its_images_without_changing_each_other() {
+    pytest("test_training.py");
+}
+
+#[test]
 fn a_joint_search_uses_every_gpu_and_is_timed_where_it_will_be_served() {
     pytest("test_search.py");
 }

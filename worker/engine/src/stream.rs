@@ -7,6 +7,7 @@ use crate::{EngineError, device};
 use std::cell::Cell;
 use std::ffi::{c_char, c_int, c_void};
 use std::marker::PhantomData;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -100,7 +101,12 @@ impl CudaGraph {
         assert!(self.0.is_null(), "a graph is captured only once");
         // SAFETY: writes the address of a new graph, which `drop` frees.
         to_result(unsafe { imgcalc_capture_begin(&raw mut self.0) })?;
-        let result = work();
+        // tch panics if an operation with a scalar fails, and the capture must still end.
+        let result = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
+            Err(EngineError::Torch(
+                "an operation has failed in the capture".into(),
+            ))
+        });
         // SAFETY: the graph exists, and its capture has begun on this thread.
         let ended = to_result(unsafe { imgcalc_capture_end(self.0) });
         result.and_then(|value| ended.map(|()| value))

@@ -14,7 +14,7 @@ use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::model::Source;
 use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order, OrderedNet};
 use imgcalc_shared::package::{Hex, Package, Precision};
-use imgcalc_shared::serving::Serving;
+use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::task::{Files, Input, Storage};
 use imgcalc_worker::onnx_runtime;
 use imgcalc_worker::stages::sample::as_files;
@@ -83,6 +83,12 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
             .ok();
         if gpu.is_none() {
             order.precisions = vec![Precision::Float32];
+        } else if !order.serving.has_gpu() {
+            order.serving = Serving {
+                device: ServingDevice::Cuda,
+                cores: imgcalc_worker::hardware::cores().min(Serving::CORES_MAX),
+                batch: Serving::GPU_BATCH_MAX,
+            };
         }
     }
     let last = &order.nets[0];

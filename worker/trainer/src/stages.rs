@@ -226,6 +226,16 @@ impl Stages for Context {
     }
 }
 
+/// Turns a panic for lack of memory into a failure, so that the caller can try again.
+fn caught<T>(work: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+    imgcalc_worker::runner::guarded(work).unwrap_or_else(|message| {
+        match Context::failure_of_panic(&message) {
+            Some(failure) => Err(failure),
+            None => std::panic::resume_unwind(Box::new(message)),
+        }
+    })
+}
+
 pub fn run(
     task: &Task,
     attempt: Attempt,

@@ -4,21 +4,10 @@ import json
 import re
 from pathlib import Path
 
-import numpy as np
 import tomllib
-from node import COLOURS
-from PIL import Image
+from node import write_classes
 
 NET = '{"name": "plain", "width": 4}'
-
-
-def write_classes(folder, count):
-    random = np.random.default_rng(0)
-    for number in range(count):
-        label = number % len(COLOURS)
-        pixels = np.clip(128 + 22 * COLOURS[label] + random.normal(0, 30, (8, 8, 3)), 0, 255).astype(np.uint8)
-        (folder / str(label)).mkdir(parents=True, exist_ok=True)
-        Image.fromarray(pixels).save(folder / str(label) / f"{number}.png")
 
 
 def search(node, images, *options, budget):

@@ -1,6 +1,6 @@
 //! Trainings that share a GPU, each on a thread and a stream of its own.
 
-use super::{Attempt, Context, Observer, run_alone, run_once, stop_if_asked};
+use super::{Attempt, Context, Observer, caught, run_alone, run_once, stop_if_asked};
 use imgcalc_engine::OwnStream;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task};
 use std::sync::{PoisonError, RwLock, TryLockError};
@@ -23,7 +23,7 @@ pub(super) fn run(
     context.images.is_contended = true;
     let result = {
         let _shared = MEMORY.read().unwrap_or_else(PoisonError::into_inner);
-        run_once(task, attempt, context, observer)
+        caught(|| run_once(task, attempt, context, observer))
     };
     context.images.is_contended = false;
     if !result

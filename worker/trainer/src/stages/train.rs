@@ -160,7 +160,7 @@ pub(super) fn with_fitting_batch<T>(
     let whole = hyper.batch_size;
     let mut hyper = hyper.clone();
     loop {
-        match train(&hyper, watch) {
+        match super::caught(|| train(&hyper, watch)) {
             // The task starts again and reads its images in windows or waits for the GPU, which does not change its result.
             Err(failure)
                 if failure.class == FailureClass::OutOfMemory

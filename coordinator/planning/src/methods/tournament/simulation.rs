@@ -23,7 +23,7 @@ pub const IMAGENET: u32 = 1_281_167;
 /// A search whose limit leaves room for all nets of the shelf, served by a GPU with eight cores.
 pub const FIELDS: &str = "net.name = 'resnet18'\nsearch.joint.time = '1x jpeg'\nsearch.joint.serve_cores = 8\nsearch.joint.beyond_epochs = true";
 
-const CLASS: &str = "gpu-simulated-108sm-cpu-simulated-t12";
+const CLASS: &str = "gpu-simulated-132sm-cpu-simulated-t12";
 const ROW_GROUP: u32 = 256;
 
 /// A search on images of 224×224 pixels, with the whole shelf.

@@ -1,4 +1,4 @@
-//! What tasks take on a made-up GPU that resembles an A100. `docs/benchmarks/gpus.md` gives the source of each number.
+//! What tasks take on a simulated H200. `docs/benchmarks/gpus.md` gives the source of each number.
 
 use super::ROW_GROUP;
 use crate::build::Build;
@@ -14,12 +14,13 @@ use imgcalc_shared::task::{
 use imgcalc_shared::training::{Net, Precision, Tuning};
 use std::collections::HashMap;
 
-/// What the host takes to launch a kernel.
-const LAUNCH_SECONDS: f64 = 20e-6;
+/// What a kernel takes without its arithmetic: within a CUDA graph, and if the host launches it.
+const GRAPH_KERNEL_SECONDS: f64 = 5e-6;
+const LAUNCH_SECONDS: f64 = 40e-6;
 /// The launches of a training step: a fixed number, and so many for each variable of the net. A forward pass has a third of the latter.
 const STEP_LAUNCHES: [f64; 2] = [50.0, 1.9];
 /// Operations a second in 16 bits: for ResNets, and for nets with depthwise convolutions. In 32 bits, it is half.
-const OPERATIONS_PER_SECOND: [f64; 2] = [60e12, 12e12];
+const OPERATIONS_PER_SECOND: [f64; 2] = [170e12, 30e12];
 /// Bytes a second: to a GPU, and between GPUs while they average their gradients.
 const UPLOAD_BYTES: f64 = 20e9;
 const AVERAGED_BYTES: f64 = 50e9;
@@ -91,8 +92,8 @@ impl<'a> Costs<'a> {
         (outcome, START_SECONDS[0] + seconds)
     }
 
-    /// A batch takes the longer of its launches and its arithmetic. `passes` is 1 for a forward pass, and 3 for a step.
-    fn batch(&self, net: &Net, input: Input, images: f64, passes: f64, precision: Precision) -> f64 {
+    /// What a batch takes in a CUDA graph, and without one. `passes` is 1 for a forward pass, and 3 for a step.
+    fn batch(&self, net: &Net, input: Input, images: f64, passes: f64, precision: Precision) -> [f64; 2] {
         let build = self.build;
         let side = |pixels: u32| (f64::from(pixels) * input.area_share(build.size).sqrt()).round() as u16;
         let mut shape = build.pixel_shape();
@@ -105,7 +106,8 @@ impl<'a> Costs<'a> {
             / if precision == Precision::F32 { 2.0 } else { 1.0 };
         let launches = passes / 3.0 * (STEP_LAUNCHES[0] + STEP_LAUNCHES[1] * all.len() as f64);
         let arithmetic = passes * images * operations(net, shape, 10).unwrap_or(0) as f64 / rate;
-        arithmetic.max(launches * LAUNCH_SECONDS)
+        let in_graph = arithmetic + launches * GRAPH_KERNEL_SECONDS;
+        [in_graph, in_graph.max(launches * LAUNCH_SECONDS)]
     }
 
     /// What the worker's threads take to decode an image, or its upload if that is slower.
@@ -124,7 +126,7 @@ impl<'a> Costs<'a> {
     }
 
     fn pass(&self, net: &Net, input: Input) -> f64 {
-        let forward = self.batch(net, input, FORWARD_BATCH, 1.0, Precision::F32) / FORWARD_BATCH;
+        let forward = self.batch(net, input, FORWARD_BATCH, 1.0, Precision::F32)[1] / FORWARD_BATCH;
         self.storing(input) + self.feeding(input) + forward
     }
 
@@ -134,7 +136,7 @@ impl<'a> Costs<'a> {
             return self.pass(&task.net, task.input);
         }
         let batch = f64::from(task.hyper.batch_size);
-        let step = self.batch(&task.net, task.input, batch / gpus, 3.0, task.hyper.precision);
+        let step = self.batch(&task.net, task.input, batch / gpus, 3.0, task.hyper.precision)[usize::from(gpus > 1.0)];
         let gradient_bytes = 4.0 * parameters(&task.net, self.build.channels, 10).unwrap_or(0) as f64;
         let averaging = 2.0 * (gpus - 1.0) / gpus * gradient_bytes / AVERAGED_BYTES;
         ((step + averaging) / batch).max(self.feeding(task.input))
@@ -153,7 +155,7 @@ impl<'a> Costs<'a> {
             let cores = task.serving.map_or(1.0, |serving| serving.cores.into());
             row.fill(InferenceTime {
                 decode_us: decode_us / cores,
-                ..InferenceTime::of_net(1e6 * self.batch(net, input, batch, 1.0, Precision::F32) / batch)
+                ..InferenceTime::of_net(1e6 * self.batch(net, input, batch, 1.0, Precision::Bf16)[0] / batch)
             });
         }
         let each = if task.is_net_only {
