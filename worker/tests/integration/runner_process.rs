@@ -113,7 +113,7 @@ fn interrupted_and_uninterrupted_are_equal(epochs: u32) -> bool {
         match runner.end_of_job() {
             Event::Failed(failure) => assert_eq!(failure.class, FailureClass::Preempted),
             Event::Done { .. } => return false,
-            Event::Progress(_) | Event::Reads(_) | Event::Warnings(_) => unreachable!(),
+            Event::Progress(_) | Event::Reads(_) | Event::Warnings(_) | Event::Seat(..) => unreachable!(),
         }
         let log = runner.close();
         if token == 3 {

@@ -158,7 +158,7 @@ fn trainings_side_by_side_pay_for_their_worker_once_under_any_leader() {
         for &(token, task, so_far) in &held {
             let leased = &core.state.tasks()[&task].task;
             assert!(
-                held.len() == 1 || matches!(&**leased, Task::Train(training) if training.can_share_gpu()),
+                held.len() == 1 || matches!(leased, Task::Train(training) if training.can_share_gpu()),
                 "{leased}"
             );
             let (outcome, seconds) = run(&build, leased, 1.0);

@@ -55,6 +55,7 @@ async fn a_conversion_goes_to_the_workers_that_can_do_it_until_it_is_withdrawn()
         base: None,
         temporary: false,
         gpu: None,
+        seats: 1,
         versions,
     };
     leader.register(earlier).await.unwrap();

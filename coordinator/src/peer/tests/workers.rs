@@ -30,6 +30,7 @@ async fn register_second(leader: &Peer, machine: &str) -> Result<(), LeaderError
         base: None,
         temporary: false,
         gpu: None,
+        seats: 1,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await
@@ -129,6 +130,7 @@ async fn a_build_does_not_wait_for_the_workers_of_another_base() {
         base: Some("s3://b".into()),
         temporary: false,
         gpu: None,
+        seats: 1,
         versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await.unwrap();
@@ -204,6 +206,7 @@ async fn what_a_worker_cannot_do_goes_to_another_even_on_the_same_machine() {
             base: None,
             temporary: false,
             gpu: None,
+            seats: 1,
             versions: imgcalc_shared::task::Versions::current().clone(),
         };
         leader.register(facts).await.unwrap();
