@@ -1,4 +1,5 @@
-//! Finds the images that show the same thing: those that differ only by noise, compression, size, exposure or a slight shift.
+//! Finds the images that show the same thing: those that differ only by noise, compression, size, exposure, colour, a slight shift, a mirror or
+//! a right angle.
 //!
 //! ```text
 //! thumbnail ─▶ sketch ─▶ a few nearest neighbours ─▶ comparison of their thumbnails ─▶ groups
@@ -7,6 +8,7 @@
 //! Each image takes part in a bounded number of comparisons, however alike the images are. The result depends only on the
 //! thumbnails and their order. Groups decide a dataset's split, so a change to any number here changes digests.
 
+mod altered;
 mod bars;
 mod compare;
 mod neighbours;
@@ -14,7 +16,9 @@ mod sketch;
 #[cfg(test)]
 mod tests;
 
+use altered::are_altered_copies;
 use compare::{Planes, are_equal_but_for_noise, are_near_duplicates};
+use neighbours::{ANY_WAY, UPRIGHT, View};
 pub use sketch::Sketch;
 use std::collections::VecDeque;
 use std::io;
@@ -77,7 +81,14 @@ pub type Load<'a> = dyn FnMut(usize) -> io::Result<Thumbnail> + 'a;
 /// Groups images. A near-duplicate of any member belongs to a group, so that a burst which drifts stays whole.
 pub fn find(sketches: &[Sketch], load: &mut Load<'_>) -> io::Result<Groups> {
     let mut images: Vec<usize> = (0..sketches.len()).collect();
-    let linked = link(sketches, &images, are_near_duplicates, load)?;
+    let upright = link(sketches, &images, UPRIGHT, are_near_duplicates, load)?;
+    let altered = link(sketches, &images, ANY_WAY, are_altered_copies, load)?;
+    let mut sets = Sets(upright);
+    altered
+        .iter()
+        .enumerate()
+        .for_each(|(image, &first)| sets.join(image, first));
+    let linked = Vec::from_iter(images.iter().map(|&image| sets.first(image)));
     let mut groups = Groups {
         firsts: linked.clone(),
         chained: Vec::new(),
@@ -89,7 +100,7 @@ pub fn find(sketches: &[Sketch], load: &mut Load<'_>) -> io::Result<Groups> {
         .filter(is_large)
     {
         if !has_core(group, load)? && !is_sequence(sketches, group) {
-            let firsts = link(sketches, group, are_equal_but_for_noise, load)?;
+            let firsts = link(sketches, group, UPRIGHT, are_equal_but_for_noise, load)?;
             for &image in group {
                 groups.firsts[image] = firsts[image];
             }
@@ -117,7 +128,7 @@ fn has_core(group: &[usize], load: &mut Load<'_>) -> io::Result<bool> {
 /// Whether the images lie along a line, as the frames of a video do. Those that vary in several ways are few steps apart.
 fn is_sequence(sketches: &[Sketch], group: &[usize]) -> bool {
     let mut adjacent = vec![Vec::new(); sketches.len()];
-    for [one, other] in neighbours::pairs(sketches, group) {
+    for [one, other] in neighbours::pairs(sketches, group, UPRIGHT) {
         adjacent[one].push(other);
         adjacent[other].push(one);
     }
@@ -138,6 +149,7 @@ fn is_sequence(sketches: &[Sketch], group: &[usize]) -> bool {
 fn link(
     sketches: &[Sketch],
     images: &[usize],
+    views: &[View],
     are_alike: fn(&Planes, &Planes) -> bool,
     load: &mut Load<'_>,
 ) -> io::Result<Vec<usize>> {
@@ -145,7 +157,7 @@ fn link(
     let mut images = images.to_vec();
     let mut has_grown = vec![true; sketches.len()];
     for _ in 0..ROUNDS_MAX {
-        let mut pairs = neighbours::pairs(sketches, &images);
+        let mut pairs = neighbours::pairs(sketches, &images, views);
         pairs.retain(|&[one, other]| has_grown[one] || has_grown[other]);
         has_grown.fill(false);
         for [one, other] in pairs {

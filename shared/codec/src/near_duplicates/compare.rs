@@ -40,7 +40,7 @@ pub(super) type Plane = [f32; SIDE * SIDE];
 
 /// A blurred thumbnail.
 pub(super) struct Planes {
-    colours: [Plane; 3],
+    pub(super) colours: [Plane; 3],
     pub(super) luma: Plane,
     /// The side of the thumbnail as a share of the image's, up to 1. Errors in single pixels have shrunk by this factor.
     scale: f32,
@@ -60,8 +60,7 @@ impl Planes {
         }
     }
 
-    fn shifted(&self, shift: [f32; 2]) -> Planes {
-        let colours = self.colours.each_ref().map(|plane| shifted(plane, shift));
+    pub(super) fn with_colours(&self, colours: [Plane; 3]) -> Planes {
         Planes {
             luma: luma(&colours),
             colours,
@@ -69,16 +68,16 @@ impl Planes {
         }
     }
 
+    fn shifted(&self, shift: [f32; 2]) -> Planes {
+        self.with_colours(self.colours.each_ref().map(|plane| shifted(plane, shift)))
+    }
+
     fn without_bars(&self, edges: [bool; 2]) -> Planes {
         let mut colours = self.colours;
         for is_bottom in [false, true].into_iter().filter(|&edge| edges[usize::from(edge)]) {
             colours.iter_mut().for_each(|plane| bars::cover(plane, is_bottom));
         }
-        Planes {
-            luma: luma(&colours),
-            colours,
-            ..*self
-        }
+        self.with_colours(colours)
     }
 }
 
@@ -97,7 +96,7 @@ pub(super) fn are_near_duplicates(one: &Planes, other: &Planes) -> bool {
 }
 
 /// Whether exposure and noise explain all differences inside a margin of at least 1.
-fn agree(one: &Planes, other: &Planes, margin: usize, more_at_edges: f32) -> bool {
+pub(super) fn agree(one: &Planes, other: &Planes, margin: usize, more_at_edges: f32) -> bool {
     let contrast = deviation(&one.luma, inside(margin));
     let difference = deviation(&minus(&one.luma, &other.luma), inside(margin));
     if difference >= 2.0 * REMAINDER_MAX * contrast || contrast < 1.0 {
@@ -245,7 +244,7 @@ fn moved_blocks(before: &Plane, after: &Plane) -> usize {
 }
 
 /// The factors with which the terms best give the values. A term that explains nothing gets 0.
-fn least_squares<const N: usize>(samples: impl Iterator<Item = ([f32; N], f32)>) -> [f32; N] {
+pub(super) fn least_squares<const N: usize>(samples: impl Iterator<Item = ([f32; N], f32)>) -> [f32; N] {
     let mut rows: [([f64; N], f64); N] =
         std::array::from_fn(|row| (std::array::from_fn(|column| f64::from(row == column)), 0.0));
     let add = |row: &mut ([f64; N], f64), factor: f64, (terms, value): ([f64; N], f64)| {
@@ -270,11 +269,11 @@ fn least_squares<const N: usize>(samples: impl Iterator<Item = ([f32; N], f32)>)
     std::array::from_fn(|row| (rows[row].1 / rows[row].0[row]) as f32)
 }
 
-fn inside(margin: usize) -> impl Iterator<Item = usize> {
+pub(super) fn inside(margin: usize) -> impl Iterator<Item = usize> {
     (margin..SIDE - margin).flat_map(move |row| row * SIDE + margin..(row + 1) * SIDE - margin)
 }
 
-fn deviation(plane: &Plane, pixels: impl Iterator<Item = usize>) -> f32 {
+pub(super) fn deviation(plane: &Plane, pixels: impl Iterator<Item = usize>) -> f32 {
     let levels = pixels.map(|at| f64::from(plane[at]));
     let [count, sum, squares] = levels.fold([0.0_f64; 3], |[count, sum, squares], level| {
         [count + 1.0, sum + level, squares + level * level]
@@ -288,7 +287,7 @@ fn edge(plane: &Plane, at: usize) -> f32 {
     around.into_iter().fold(plane[at], f32::max) - around.into_iter().fold(plane[at], f32::min)
 }
 
-fn minus(one: &Plane, other: &Plane) -> Plane {
+pub(super) fn minus(one: &Plane, other: &Plane) -> Plane {
     std::array::from_fn(|at| one[at] - other[at])
 }
 

@@ -8,16 +8,20 @@ use imgcalc_shared::random::Random;
 
 const TREES: usize = 12;
 const LEAF_IMAGES_MAX: usize = 64;
-/// For each of the two views in a sketch.
+/// For each view of a sketch.
 const NEIGHBOURS: usize = 4;
 
 /// The squared distances and numbers of an image's nearest neighbours so far, in ascending order.
 type Nearest = [(i32, usize); NEIGHBOURS];
 const VACANT: (i32, usize) = (i32::MAX, 0);
 
+pub(super) type View = fn(&Sketch) -> &Point;
+/// The views in which near-duplicates are close, and the one for altered copies.
+pub(super) const UPRIGHT: &[View] = &[|sketch| &sketch.layout, |sketch| &sketch.spectrum];
+pub(super) const ANY_WAY: &[View] = &[|sketch| &sketch.unturned];
+
 /// Each of these images with its nearest ones among them. The closest pairs come first.
-pub(super) fn pairs(sketches: &[Sketch], images: &[usize]) -> Vec<[usize; 2]> {
-    let views: [fn(&Sketch) -> &Point; 2] = [|sketch| &sketch.layout, |sketch| &sketch.spectrum];
+pub(super) fn pairs(sketches: &[Sketch], images: &[usize], views: &[View]) -> Vec<[usize; 2]> {
     let mut random = Random::new(images.len() as u64, "near-duplicates");
     let mut order = images.to_vec();
     let mut pairs = Vec::new();

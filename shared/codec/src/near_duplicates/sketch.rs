@@ -11,13 +11,15 @@ const LENGTH: f32 = 8192.0;
 /// A quarter of a cosine whose period is [`SIDE`]. `f32::cos` may differ between machines.
 const COSINES: [f32; 9] = [1.0, 0.981, 0.924, 0.831, FRAC_1_SQRT_2, 0.556, 0.383, 0.195, 0.0];
 
-/// Two views of an image's luma, both without its brightness and contrast.
+/// Three views of an image's luma, all without its brightness and contrast.
 #[derive(Clone)]
 pub struct Sketch {
     /// Says where things are.
     pub(super) layout: Point,
     /// Hardly changes with a shift.
     pub(super) spectrum: Point,
+    /// Is the same for a mirrored or turned copy.
+    pub(super) unturned: Point,
 }
 
 impl Sketch {
@@ -25,6 +27,7 @@ impl Sketch {
     pub fn of(thumbnail: &Thumbnail) -> Sketch {
         let luma = Planes::of(thumbnail).luma;
         Sketch {
+            unturned: Point::of(unturned(&luma)),
             layout: Point::of(layout(&luma)),
             spectrum: Point::of(spectrum(&luma)),
         }
@@ -66,6 +69,37 @@ fn layout(luma: &Plane) -> [f32; NUMBERS] {
         let corner = (2 + 3 * (cell / 8)) * SIDE + 2 + 3 * (cell % 8);
         let rows = luma[corner..].chunks(SIDE).zip(WEIGHTS);
         rows.map(|(row, weight)| weighted(row, &WEIGHTS) * weight).sum()
+    })
+}
+
+/// The 8×8 layout as amplitudes of patterns that a mirror leaves as they are, or negates.
+pub(super) fn patterns(luma: &Plane) -> [f32; NUMBERS] {
+    let sign = |pattern: usize, place: usize| {
+        if (pattern & place).count_ones().is_multiple_of(2) {
+            1.0
+        } else {
+            -1.0
+        }
+    };
+    let mut cells = [0.0; NUMBERS];
+    for (at, level) in centred(*luma).iter().enumerate() {
+        cells[at / (4 * SIDE) * 8 + at % SIDE / 4] += level;
+    }
+    from_fn(|pattern| weighted(&cells, &from_fn::<_, NUMBERS, _>(|place| sign(pattern, place))).abs())
+}
+
+/// Combines each pattern with its transpose.
+fn unturned(luma: &Plane) -> [f32; NUMBERS] {
+    let amplitudes = patterns(luma);
+    from_fn(|at| {
+        let (own, transposed) = (amplitudes[at], amplitudes[at % 8 * 8 + at / 8]);
+        // The root keeps the few coarsest patterns from deciding alone.
+        if at % 8 > at / 8 {
+            own.min(transposed)
+        } else {
+            own.max(transposed)
+        }
+        .sqrt()
     })
 }
 

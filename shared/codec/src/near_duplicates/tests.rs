@@ -31,7 +31,7 @@ fn grouped(count: usize, image: impl FnMut(usize) -> Thumbnail) -> Groups {
         loads += 1;
         Ok(images[image].clone())
     });
-    assert!(loads <= 40 * count, "{loads} for {count} images");
+    assert!(loads <= 56 * count, "{loads} for {count} images");
     groups.unwrap()
 }
 
@@ -59,8 +59,38 @@ fn any_mix_of_noise_exposure_and_shift_stays_with_its_scene() {
 }
 
 #[test]
+fn mirrored_turned_and_recoloured_copies_stay_with_their_scene() {
+    let recolourings: [fn([f64; 3]) -> [f64; 3]; 5] = [
+        |colours| colours,
+        |[red, green, blue]| [0.299 * red + 0.587 * green + 0.114 * blue; 3],
+        |colours| colours.map(|level| 1.4 * level),
+        |colours| colours.map(|level| 255.0 * (level / 255.0).powf(0.6)),
+        |[red, green, blue]| {
+            [
+                0.7 * red + 0.3 * green,
+                0.7 * green + 0.3 * blue,
+                0.7 * blue + 0.3 * red,
+            ]
+        },
+    ];
+    let groups = grouped(250, |number| {
+        let (scene, version) = (scene(number % 50), number / 50);
+        let pixel =
+            |at: usize| [0.0, 1.0, 40.0].map(|right| scene((at % SIDE) as f64 + right, (at / SIDE) as f64));
+        let pixels =
+            altered::turned(&std::array::from_fn(pixel), number * version % 8).map(recolourings[version]);
+        let mut random = Random::new(number as u64, "noise");
+        Thumbnail {
+            samples: std::array::from_fn(|at| (pixels[at / 3][at % 3] + random.symmetric(2.0)) as u8),
+            source_pixels: 64 * 64,
+        }
+    });
+    assert_eq!(groups.firsts, Vec::from_iter((0..250).map(|number| number % 50)));
+}
+
+#[test]
 fn a_small_object_tells_images_with_one_background_apart() {
-    let backgrounds: [&dyn Fn(f64, f64) -> f64; 2] = [&scene(0), &|_, _| 0.0];
+    let backgrounds: [&dyn Fn(f64, f64) -> f64; 2] = [&scene(0), &|x, y| (x + 2.0 * y).min(60.0)];
     for background in backgrounds {
         let groups = grouped(2 * 196, |number| {
             let place = [1 + number / 2 % 14, 1 + number / 2 / 14];
