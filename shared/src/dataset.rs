@@ -155,6 +155,7 @@ impl fmt::Display for Note {
         let shown = examples.len().min(EXAMPLES_SHOWN_MAX);
         let named = examples[..shown].join(", ");
         match *count == shown as u64 {
+            _ if examples.is_empty() => write!(f, "{what}: {count}"),
             true => write!(f, "{what}: {named}"),
             false => write!(f, "{what}: {count}, such as {named}"),
         }

@@ -45,6 +45,9 @@ pub(crate) use record::RECORDS;
 pub use survey::{Example, Preview, Survey, held_out_classes, preview, survey};
 use writer::Written;
 
+/// [`Note::what`] for the usable images of a source that its dataset lacks.
+pub(crate) const NOT_IMPORTED: &str = "images of the source that are not in the dataset";
+
 #[derive(Clone, Debug)]
 pub struct Imported {
     pub manifest: Manifest,
@@ -170,7 +173,7 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
 
 impl Job<'_> {
     fn write(&self, plan: &Plan) -> anyhow::Result<Written> {
-        writer::write(
+        let mut written = writer::write(
             self.base,
             self.source,
             plan,
@@ -178,7 +181,18 @@ impl Job<'_> {
             self.options,
             self.readers,
             self.observer,
-        )
+        )?;
+        let manifest = &mut written.manifest;
+        let unusable = manifest.skipped_count - self.source.skipped.len() as u64;
+        let count = plan
+            .offered
+            .saturating_sub(u64::from(manifest.splits.total()) + unusable);
+        manifest.notes.extend((count > 0).then(|| Note {
+            what: NOT_IMPORTED.into(),
+            count,
+            examples: Vec::new(),
+        }));
+        Ok(written)
     }
 
     fn finish(&self, plan: &Plan, written: Written, columns: Vec<ColumnsSizes>) -> anyhow::Result<Imported> {

@@ -4,6 +4,7 @@ pub mod class_names;
 mod coco;
 pub mod coco_ids;
 mod doubts;
+mod groups;
 mod index;
 mod layout;
 pub mod masks;

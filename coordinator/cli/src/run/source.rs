@@ -44,7 +44,8 @@ pub(crate) struct SourceArgs {
     /// The values in that column that mean training, validation and testing, for example 0,1,2 or a,,b.
     #[arg(long, value_name = "TRAIN,VALIDATION[,TEST]", value_parser = split_values, help_heading = HEADING)]
     split_values: Option<String>,
-    /// A column such as the patient. Images with the same value go to the same split.
+    /// A column such as the patient. Images with the same value go to the same split. `none` ignores all groups [default: those that
+    /// headings or paths show].
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     group_column: Option<String>,
     /// Take the classes from the folders at this level; those directly in the source are at level 1.

@@ -31,6 +31,8 @@ pub(super) struct Plan {
     pub(super) spare: BTreeMap<(Part, u16), Vec<u32>>,
     /// Identifies the source, and the known candidates that are left out of it.
     pub(super) listing: Digest,
+    /// The number of candidates that the dataset does not have yet.
+    pub(super) offered: u64,
     pub(super) near_duplicates: NearDuplicates,
     /// The images of [large groups](large_groups).
     pub(super) divided: BTreeSet<Id>,
@@ -74,9 +76,10 @@ impl Plan {
             choose(source, part, order, options, &mut spare)
         });
         let mut left_out = None;
-        if let Some(part) = source.held_out().filter(|_| options.keeps_splits) {
+        let may_leak = options.keeps_splits || options.groups_near_duplicates() && !source.groups.is_empty();
+        if let Some(part) = source.held_out().filter(|_| may_leak) {
             ensure!(
-                options.split.test == 0,
+                options.split.test == 0 || !options.keeps_splits,
                 "with --keep-splits, no training image becomes a test image; divide them in two, for example 80/20"
             );
             left_out = keep_unseen(source, part, &mut chosen[part as usize], readers)?;
@@ -128,7 +131,9 @@ impl Plan {
             }
             // Row groups that were written for another split must not be continued.
             listing = Digest::of_value(&(listing, &splits));
-        } else if options.tests_every_group() && !source.groups.is_empty() {
+        } else if (options.tests_every_group() || may_leak && !options.keeps_splits)
+            && !source.groups.is_empty()
+        {
             listing = Digest::of_value(&(listing, &splits));
         }
         let parts = Part::ALL.map(|part| if source.has(part) { part } else { Part::Main });
@@ -177,6 +182,7 @@ impl Plan {
             parts,
             spare,
             listing,
+            offered: (source.candidates.iter().map(Vec::len).sum::<usize>() - known.len()) as u64,
             has_groups: !source.groups.is_empty() || !near_duplicates.groups.is_empty(),
             near_duplicates,
             notes: notes(source, &copies)
@@ -319,7 +325,7 @@ fn keep_unseen(
     let name = part.name();
     ensure!(
         !images.is_empty(),
-        "every {name} image has a copy or its group in another split; add new ones, or divide a table anew with --split-column none"
+        "every {name} image has a copy or its group in another split; add new ones, divide a table anew with --split-column none, or ignore groups with --group-column none"
     );
     Ok(note(
         &format!("{name} images left out, because another split has a copy or their group"),

@@ -336,8 +336,27 @@ fn source(
     }
     let mut digest = Digest::of_value(&("folder", &classes));
     let (mut candidates, mut files) = <([Vec<Candidate>; 3], Files)>::default();
-    for ((image, meaning), listed) in scan.images.iter().zip(meanings).zip(&listing.images) {
-        let (name, bytes, group) = (image.name.clone(), image.blob.bytes, listed.group);
+    let paths = scan
+        .images
+        .iter()
+        .zip(&meanings)
+        .map(|(image, meaning)| (image.path(), meaning.as_ref().ok().map(|(_, class)| *class)));
+    let is_open = listing.groups.is_empty() && options.labels.group_column.is_none();
+    let in_paths = is_open.then(|| super::groups::in_paths(paths)).flatten();
+    if let Some((names, _)) = &in_paths {
+        findings.notes.add_all(
+            "groups in the paths, each kept in one split (--group-column none ignores them)",
+            names,
+        );
+    }
+    let (group_names, groups) = in_paths.unwrap_or_else(|| {
+        (
+            listing.groups.clone(),
+            listing.images.iter().map(|listed| listed.group).collect(),
+        )
+    });
+    for ((image, meaning), group) in scan.images.iter().zip(meanings).zip(groups) {
+        let (name, bytes) = (image.name.clone(), image.blob.bytes);
         match meaning {
             Ok((part, class)) => {
                 let label = labels[class];
@@ -364,7 +383,7 @@ fn source(
         "it holds images to validate or test on, but none to train on"
     );
     Ok(Source {
-        groups: listing.groups.clone(),
+        groups: group_names,
         are_numbered,
         ..Source::of_files(scan, classes, candidates, Box::new(files), skipped, digest)
     })

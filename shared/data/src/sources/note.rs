@@ -4,6 +4,8 @@ use imgcalc_program::printable;
 use imgcalc_shared::dataset::Note;
 use imgcalc_shared::envelope::shortened;
 
+/// [`Note::what`] for a source of which only a part was even listed.
+pub(crate) const PARTLY_READ: &str = "the sample is from the start of evenly spaced shards, so it is fair only if they are shuffled; otherwise give a random sample";
 /// Maximum number of cases that a note lists.
 const EXAMPLES_MAX: usize = 20;
 /// Text from a source is cut to this many characters in messages.

@@ -130,6 +130,7 @@ pub struct Labels {
     pub split_column: Option<String>,
     /// The values that mean training, validation and testing.
     pub split_values: Vec<String>,
+    /// `none` stands for no groups, not even those that headings or paths show.
     pub group_column: Option<String>,
     /// The level of the class folders, from 1.
     pub class_level: Option<u8>,
@@ -145,11 +146,10 @@ pub struct Labels {
 impl Labels {
     /// The columns of classes, splits and groups that are named.
     pub(crate) fn columns(&self) -> impl Iterator<Item = &str> {
-        let splits = self.split_column.iter().filter(|name| *name != "none");
+        let others = self.split_column.iter().chain(&self.group_column);
         self.label_columns
             .iter()
-            .chain(splits)
-            .chain(&self.group_column)
+            .chain(others.filter(|name| *name != "none"))
             .map(String::as_str)
     }
 

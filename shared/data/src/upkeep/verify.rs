@@ -31,6 +31,10 @@ pub struct Verified {
     pub images: u64,
     /// Files of the sources that are not in the dataset. [`verify`] counts those of imports; a conversion has its own count.
     pub skipped: u64,
+    /// Usable images of the sources that are not in the dataset, such as those beyond a limit. Imports before 0.7.0 did not count them.
+    pub not_imported: u64,
+    /// Whether only the start of a source's shards was read, so that it has further images.
+    pub is_partly_read: bool,
     pub parts: Vec<dataset::Part>,
     /// The formats that the user keeps.
     pub kept: Vec<Format>,
@@ -78,6 +82,12 @@ pub(super) fn snapshot(
             unrecorded.push(name);
         }
     }
+    let notes = |what: &'static str| {
+        parts
+            .iter()
+            .flat_map(|part| &part.notes)
+            .filter(move |note| note.what == what)
+    };
     let mut verified = Verified {
         name: dataset.name.clone(),
         digest: dataset.digest(),
@@ -92,6 +102,8 @@ pub(super) fn snapshot(
         version: dataset.version,
         images: dataset::count_images(&parts),
         skipped: parts.iter().map(|part| part.skipped_count).sum(),
+        not_imported: notes(crate::import::NOT_IMPORTED).map(|note| note.count).sum(),
+        is_partly_read: notes(crate::sources::note::PARTLY_READ).next().is_some(),
         parts: dataset.record.parts.clone(),
         kept: dataset.record.formats.iter().copied().collect(),
         needs_originals: false,

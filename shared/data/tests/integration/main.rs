@@ -17,6 +17,7 @@ mod data_columns;
 mod data_containers;
 mod data_earlier;
 mod data_folders;
+mod data_groups;
 mod data_idx;
 mod data_import;
 mod data_joined;

@@ -2,6 +2,7 @@
 
 use super::link::is_file_heading;
 use super::{Cells, Table};
+use crate::labels::groups;
 use crate::sources::names::{is_number, split_in, split_of, without_zero_fraction, words};
 use crate::sources::note::{Findings, listed, shown};
 use crate::sources::options::Labels;
@@ -44,10 +45,6 @@ const FLAGS: [(&[&str], [Part; 2]); 3] = [
         [Part::Test, Part::Main],
     ),
 ];
-/// Words in the headings of columns that may hold groups.
-const GROUPS: [&str; 10] = [
-    "group", "patient", "subject", "lesion", "case", "study", "person", "video", "slide", "scene",
-];
 /// Words in the headings of measurements, and in those of numbers that are only names.
 const MEASURES: [&str; 8] = [
     "age", "score", "price", "weight", "count", "angle", "year", "rating",
@@ -72,6 +69,8 @@ pub(super) struct Columns {
     /// The column, and the split of each value that stands for one.
     pub(super) splits: Option<(usize, HashMap<String, Part>)>,
     pub(super) groups: Option<usize>,
+    /// Whether `NA` is an abbreviation like the other classes, and no missing value.
+    is_na_a_class: bool,
 }
 
 impl Columns {
@@ -106,6 +105,13 @@ impl Columns {
                 false,
             ),
             Some(columns) if !columns.is_empty() => (Ok(columns), true),
+            Some(_) if let Some(empty) = empty_classes(cells) => {
+                let why = "is empty; if it holds formulas, save their values";
+                (
+                    Err(format!("{} in {} {why}", cells.title(empty), table.name)),
+                    false,
+                )
+            }
             Some(_) => match classes(table, free, known, findings) {
                 (Ok(found), _) if found.len() == 1 && is_measurement(cells, found[0]) => {
                     let why = "looks like a measurement, and there is no regression; if its values are classes, say so with --label-column";
@@ -117,12 +123,48 @@ impl Columns {
                 other => other,
             },
         };
-        Ok(Columns {
+        let is_code = |cell: &str| cell.len() <= 3 && cell.bytes().all(|letter| letter.is_ascii_uppercase());
+        let mut columns = Columns {
+            is_na_a_class: matches!(classes.as_deref(), Ok(&[only]) if cells.column(only).all(is_code) && cells.column(only).any(|cell| cell.len() > 1 && cell != "NA")),
             classes,
             is_stated,
             splits,
             groups,
-        })
+        };
+        if choice.group_column.is_none() {
+            columns.groups = columns.find_groups(cells, findings);
+        }
+        Ok(columns)
+    }
+
+    /// Of the columns that look like groups, that with the largest ones: a patient has several lesions.
+    fn find_groups(&self, cells: &Cells, findings: &mut Findings) -> Option<usize> {
+        let count = |column: &usize| {
+            HashSet::<&str>::from_iter(cells.column(*column).filter(|cell| !cell.is_empty())).len()
+        };
+        let looks_so = |&column: &usize| {
+            let heading = words(cells.headings.get(column).map_or("", String::as_str));
+            let has = |known: &[&str]| heading.iter().any(|word| known.contains(&&**word));
+            let is_taken = [cells.files, self.splits.as_ref().map(|(own, _)| *own)].contains(&Some(column))
+                || self.classes.iter().flatten().any(|&own| own == column);
+            has(&groups::WORDS)
+                && (heading.len() == 1 || has(&["id", "no", "number", "name"]))
+                && !is_taken
+                && (2..cells.rows.len()).contains(&count(&column))
+        };
+        let (usable, few): (Vec<usize>, Vec<usize>) =
+            (0..cells.width()).filter(looks_so).partition(|&column| {
+                groups::can_fill_splits(
+                    cells
+                        .column(column)
+                        .zip(cells.rows.iter().map(|row| self.class(cells, row))),
+                )
+            });
+        for &column in few.iter().filter(|_| usable.is_empty()) {
+            let what = "columns that look like groups, but give most classes too few to fill the splits; to keep them whole, use --group-column";
+            findings.warnings.add_once(what, &cells.title(column));
+        }
+        usable.into_iter().min_by_key(count)
     }
 
     /// The class of a row, or why it has none.
@@ -141,7 +183,7 @@ impl Columns {
         };
         let Some(Some(names)) = cells.class_names.get(column) else {
             return Some(
-                (!MISSING.contains(&cell(column)))
+                (!MISSING.contains(&cell(column)) || self.is_na_a_class && cell(column) == "NA")
                     .then(|| cell(column).into())
                     .ok_or("no class"),
             );
@@ -180,12 +222,7 @@ impl Columns {
             let values = HashSet::<&str>::from_iter(cells.column(column).filter(|cell| !cell.is_empty()));
             let heading = words(cells.headings.get(column).map_or("", String::as_str));
             let has = |known: &[&str]| heading.iter().any(|word| known.contains(&&**word));
-            let is_group = has(&GROUPS) && (heading.len() == 1 || has(&["id", "no", "number", "name"]));
-            if is_group && self.groups.is_none() && (2..cells.rows.len()).contains(&values.len()) {
-                let what =
-                    "columns that look like groups; to keep each group in one split, use --group-column";
-                findings.warnings.add_once(what, &cells.title(column));
-            } else if has(&["xmin", "bbox", "ymin"]) {
+            if has(&["xmin", "bbox", "ymin"]) {
                 let what = "columns that look like boxes; to import for detection, convert the table to COCO format, or give --boxes if it holds the images too";
                 findings.warnings.add_once(what, &cells.title(column));
             } else if !values.is_empty() {
@@ -195,6 +232,18 @@ impl Columns {
             }
         }
     }
+}
+
+/// The column whose heading means classes, if all such columns are empty.
+fn empty_classes(cells: &Cells) -> Option<usize> {
+    let mut headed = (0..cells.width()).filter(|&column| is_class_heading(&cells.key(column)));
+    let are_empty = headed
+        .clone()
+        .all(|column| cells.column(column).all(str::is_empty));
+    // In a list whose first line is a comment, the headings may outnumber the cells.
+    headed
+        .next()
+        .filter(|&column| are_empty && cells.rows.iter().any(|row| row.len() > column))
 }
 
 fn splits(

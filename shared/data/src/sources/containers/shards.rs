@@ -98,8 +98,10 @@ pub(super) fn sample(scan: &mut Scan, wanted: u32, findings: &mut Findings) -> B
                 ..shard.clone()
             });
         }
-        let what = "the sample is from the start of evenly spaced shards, so it is fair only if they are shuffled; otherwise give a random sample";
-        findings.warnings.add(what, format!("{kept} of {}", shards.len()));
+        findings.warnings.add(
+            crate::sources::note::PARTLY_READ,
+            format!("{kept} of {}", shards.len()),
+        );
     }
     counts
 }
