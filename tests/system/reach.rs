@@ -196,3 +196,36 @@ fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
     );
     assert!(group.worker("free").stderr().contains("no --base"));
 }
+
+#[test]
+fn only_those_who_can_read_its_credentials_reach_a_local_search() {
+    let sandbox = Sandbox::new();
+    sandbox.import_fashion("base", 400);
+    let build = sandbox.build("data", &sandbox.spec("spec.toml", &Spec::long().slow()), &[]);
+    let holder =
+        || serde_json::from_slice::<serde_json::Value>(&fs::read(sandbox.path("data/lock")).ok()?).ok();
+    assert!(within(PATIENCE, || holder()
+        .is_some_and(|holder| holder["address"].is_string())));
+    let holder = holder().unwrap();
+    let credentials = sandbox.path(holder["credentials"].as_str().unwrap());
+    assert_eq!(
+        std::os::unix::fs::MetadataExt::mode(&credentials.metadata().unwrap()) & 0o077,
+        0
+    );
+    let frozen = sandbox.freeze_runners();
+    sandbox.ask("data", &["ls"]).ok();
+    let refusal = sandbox
+        .ask("other", &["ls", "--to", holder["address"].as_str().unwrap()])
+        .refused();
+    assert!(refusal.contains("credentials"), "{refusal}");
+    drop(frozen);
+    build.interrupt();
+    build.finish(PATIENCE);
+    assert!(!credentials.exists());
+}
+
+#[test]
+fn unlabelled_images_may_be_in_an_object_store() {
+    let line = "find photos --time 1ms --budget 1min --unlabelled s3://images/more --help";
+    Sandbox::new().imgcalc(&Vec::from_iter(line.split(' '))).ok();
+}

@@ -13,12 +13,15 @@ const LEDGER_WAIT: Duration = Duration::from_secs(5);
 
 /// Starts a peer on the ledger of a data directory that has no other peers.
 pub async fn open_alone(data_dir: &DataDir) -> anyhow::Result<Peer> {
-    // All workers are on this machine, so a failed task need not wait for a worker on another machine.
-    let terms = LeaseTerms {
+    open_with(data_dir, terms_alone(), None).await
+}
+
+/// If all workers are on this machine, a failed task need not wait for a worker on another one.
+pub fn terms_alone() -> LeaseTerms {
+    LeaseTerms {
         second_opinion: Duration::ZERO,
         ..LeaseTerms::default()
-    };
-    open_with(data_dir, terms, None).await
+    }
 }
 
 /// Like [`open_alone`], for workers on any machine.

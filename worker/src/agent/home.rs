@@ -19,8 +19,13 @@ pub(super) struct Home {
 pub(super) fn limit_reach(options: &Options) -> Result<(), Failure> {
     let Some(base) = &options.base else {
         let words = "this worker has no --base, so every client can have it read and write any file or store that it can";
-        // Without credentials, all clients are on this machine, as with the workers that a command starts for itself.
-        if options.credentials.is_some() {
+        // Otherwise all clients are on this machine, as with the workers that a command starts for itself.
+        if options.credentials.is_some()
+            && !options
+                .coordinators
+                .iter()
+                .all(|address| address.starts_with("127.0.0.1:"))
+        {
             tracing::warn!("{words}");
         } else {
             tracing::info!("{words}");

@@ -6,8 +6,41 @@ mod files;
 use anyhow::Context;
 use authority::Authority;
 use files::{make_folder, write_secret};
+use imgcalc_client::data_dir::DataDir;
 use imgcalc_proto::security::{Credentials, Role, Token};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+const OF_RUN: &str = "credentials-of-run";
+
+/// The credentials of a coordinator that lives as long as one command. Dropping this deletes them.
+pub(crate) struct OfRun(PathBuf);
+
+impl OfRun {
+    /// The caller holds the directory's lock. Also returns the coordinator's own.
+    pub(crate) fn create(
+        data_dir: &DataDir,
+        hosts: &[String],
+    ) -> anyhow::Result<(OfRun, Option<Credentials>)> {
+        let all = OfRun(data_dir.0.join(OF_RUN));
+        // If this fails for a folder that exists, the next line says so.
+        let _ = std::fs::remove_dir_all(&all.0);
+        create(&all.0, hosts)?;
+        Ok((
+            all,
+            Credentials::load(Some(&OfRun::folder(data_dir, Role::Peer)))?,
+        ))
+    }
+
+    pub(crate) fn folder(data_dir: &DataDir, role: Role) -> PathBuf {
+        data_dir.0.join(OF_RUN).join(role.name())
+    }
+}
+
+impl Drop for OfRun {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
 
 /// Creates the folder `ca`, and one for each role. `hosts` are the names of the coordinator.
 pub(crate) fn create(dir: &Path, hosts: &[String]) -> anyhow::Result<()> {

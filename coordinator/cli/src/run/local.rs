@@ -1,11 +1,12 @@
 //! A coordinator inside this process, on a data directory that no other process uses.
 
+use crate::run::credentials::OfRun;
 use crate::run::gpus;
 use crate::show::output::Exit;
 use crate::show::watch::Watch;
 use anyhow::bail;
 use imgcalc_client::data_dir::{DataDir, Lock};
-use imgcalc_client::offline::open_alone;
+use imgcalc_client::offline::{open_with, terms_alone};
 use imgcalc_cluster::{Place, Pool, Report, Worker};
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::peer::Peer;
@@ -13,6 +14,7 @@ use imgcalc_coordinator::server;
 use imgcalc_coordinator::view::{BuildView, Scope, TaskStatus, WorkerView};
 use imgcalc_planning::build::BuildId;
 use imgcalc_program::note;
+use imgcalc_proto::security::Role;
 use imgcalc_shared::envelope;
 use imgcalc_shared::profile::class_has_gpu;
 use imgcalc_shared::task::{Failure, FailureClass, Versions};
@@ -25,11 +27,12 @@ const POLL: Duration = Duration::from_millis(500);
 /// How long workers are given to shut down on their own.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// A coordinator inside this process, the only peer of its data directory.
+/// A coordinator inside this process, the only peer of its data directory. Only those who can read its credentials there get in.
 pub(crate) struct LocalCoordinator {
     pub(crate) peer: Peer,
     address: SocketAddr,
     data_dir: DataDir,
+    _credentials: OfRun,
     _lock: Lock,
 }
 
@@ -38,15 +41,17 @@ impl LocalCoordinator {
     /// lock the directory.
     pub(crate) async fn open(data_dir: &DataDir, what: &str) -> anyhow::Result<LocalCoordinator> {
         let lock = data_dir.lock(what)?;
-        let peer = open_alone(data_dir).await?;
+        let (credentials, own) = OfRun::create(data_dir, &["127.0.0.1".into()])?;
+        let peer = open_with(data_dir, terms_alone(), own).await?;
         release_tasks(&peer).await?;
         let listener = server::listen("127.0.0.1:0".parse()?, None).await?;
         let address = server::serve(peer.clone(), listener).await?;
-        lock.announce(address, what, false)?;
+        lock.announce_with(address, what, OfRun::folder(data_dir, Role::Client))?;
         Ok(LocalCoordinator {
             peer,
             address,
             data_dir: data_dir.clone(),
+            _credentials: credentials,
             _lock: lock,
         })
     }
@@ -109,6 +114,7 @@ impl LocalCoordinator {
             coordinators: self.address.to_string(),
             threads,
             env: env.clone(),
+            credentials: Some(OfRun::folder(&self.data_dir, Role::Worker)),
             ..Worker::default()
         };
         let logs = self.data_dir.logs();

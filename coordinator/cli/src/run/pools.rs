@@ -6,7 +6,7 @@
 mod address;
 pub(crate) mod file;
 
-use crate::run::credentials;
+use crate::run::credentials::OfRun;
 use crate::run::local::release_tasks;
 use crate::run::scaling::{POLL, Scaling};
 use crate::show::output::Exit;
@@ -20,9 +20,9 @@ use imgcalc_coordinator::leader::LeaseTerms;
 use imgcalc_coordinator::server;
 use imgcalc_planning::build::BuildId;
 use imgcalc_program::{note, now_ms, printable_path};
-use imgcalc_proto::security::{Credentials, Role};
+use imgcalc_proto::security::Role;
 use imgcalc_shared::digest::Digest;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
@@ -69,7 +69,7 @@ impl Fleet {
         };
         let mut pools = Vec::new();
         for mut spec in file.pool.iter().cloned() {
-            spec.grant(base, places, &secrets(data_dir).join(Role::Worker.name()))?;
+            spec.grant(base, places, &OfRun::folder(data_dir, Role::Worker))?;
             let mut pool = Pool::new(spec, data_dir.logs())?;
             let name = pool.view().name;
             let unusable = || format!("pool {name} cannot be used");
@@ -103,11 +103,8 @@ impl Fleet {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let lock = data_dir.lock(&self.what)?;
-        let secrets = secrets(data_dir);
-        // If this fails for a folder that exists, the next line says so.
-        let _ = std::fs::remove_dir_all(&secrets);
-        credentials::create(&secrets, &[address.host.clone(), address.loopback.to_string()])?;
-        let own = Credentials::load(Some(&secrets.join(Role::Peer.name())))?;
+        let (_credentials, own) =
+            OfRun::create(data_dir, &[address.host.clone(), address.loopback.to_string()])?;
         let listener = server::listen(address.listen, own.as_ref()).await?;
         let terms = LeaseTerms {
             orphan: ORPHAN,
@@ -120,7 +117,7 @@ impl Fleet {
         lock.announce_with(
             (address.loopback, port).into(),
             &self.what,
-            secrets.join(Role::Client.name()),
+            OfRun::folder(data_dir, Role::Client),
         )?;
         self.coordinators.addresses = address.for_workers(port);
         note!(
@@ -145,7 +142,6 @@ impl Fleet {
         // They hand their tasks back, so the coordinator must outlast them.
         let scaled = scaler.await;
         peer.close().await;
-        let _ = std::fs::remove_dir_all(&secrets);
         scaled?;
         end
     }
@@ -211,10 +207,6 @@ pub(crate) async fn class(
         }
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
-}
-
-fn secrets(data_dir: &DataDir) -> PathBuf {
-    data_dir.0.join("credentials-of-run")
 }
 
 /// Hexadecimal digits that are the same on every machine that mounts the directory, and differ for a copy beside it.

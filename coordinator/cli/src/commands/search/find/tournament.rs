@@ -19,7 +19,7 @@ pub(super) struct TournamentArgs {
     /// With --time, more images to learn from, which need no labels. A teacher labels them.
     ///
     /// They may be in any kind of source. None becomes a validation or test image, and near-duplicates of those are left out.
-    #[arg(long, alias = "unlabeled", value_name = "SOURCE", requires = "time", value_parser = OsStringValueParser::new().try_map(source::place))]
+    #[arg(long, alias = "unlabeled", value_name = "SOURCE", requires = "time", value_parser = OsStringValueParser::new().try_map(source::place), value_hint = clap::ValueHint::Other)]
     pub(super) unlabelled: Option<PathBuf>,
     /// With --time, the most bytes for an image, such as 2kB. This comes before --lose.
     #[arg(long, value_name = "SIZE", requires = "time", value_parser = imgcalc_client::units::parse_bytes)]
