@@ -26,6 +26,20 @@ fn run(sandbox: &Sandbox, line: &str) -> ProgramOutput {
     sandbox.ask("data", &words(line))
 }
 
+/// The JSON of a conversion whose source has an unusable file. It fails as soon as it is complete.
+fn with_gap(output: ProgramOutput) -> serde_json::Value {
+    let answer: serde_json::Value = serde_json::from_str(&output.stdout).expect(&output.stderr);
+    if answer["complete"] == true {
+        assert!(
+            output.code == Some(1) && output.stderr.contains("keep the source: 1 of its"),
+            "{output:?}"
+        );
+    } else {
+        output.ok();
+    }
+    answer
+}
+
 /// The shards are sorted by class.
 fn write_shard(sandbox: &Sandbox, nth: u32) {
     shard(
@@ -77,7 +91,7 @@ fn ordinary_files_keep_their_names_and_are_those_that_a_build_measures() {
     let source = contents(&sandbox, "photos");
     let line = "convert photos --like small --as webp-75 --out files --json";
     assert_eq!(
-        run(&sandbox, line).json()["new"]["skipped"][0]["name"],
+        with_gap(run(&sandbox, line))["new"]["skipped"][0]["name"],
         "checks/bad.png"
     );
     let written = contents(&sandbox, "files");
@@ -118,7 +132,10 @@ fn ordinary_files_keep_their_names_and_are_those_that_a_build_measures() {
     );
     assert_eq!(verify().json()["account"]["converted"], 61);
 
-    run(&sandbox, "convert shards --like small --as webp-75 --out tars").ok();
+    with_gap(run(
+        &sandbox,
+        "convert shards --like small --as webp-75 --out tars --json",
+    ));
     let mut tar = tar::Archive::new(std::fs::File::open(sandbox.path("tars/train-0000.tar")).unwrap());
     let names = tar
         .entries()
@@ -145,7 +162,7 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
     let (sandbox, spec) = prepared();
     let mut group = Group::running(&sandbox, &["w1"]);
     group.ask(&["submit", &spec, "--wait"]).ok();
-    let part = |rest: &str| group.ask(&words(&format!("{COLUMNS} {rest}"))).json();
+    let part = |rest: &str| with_gap(group.ask(&words(&format!("{COLUMNS} {rest}"))));
     assert_eq!(part("alone --part 0/1")["new"]["images"], 1199);
     assert_eq!(
         [0, 2, 1, 0].map(|nth| part(&format!("parts --part {nth}/3"))["complete"] == true),
@@ -178,7 +195,7 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
     assert!(alone.len() == 2 && alone == parts && alone == workers);
 
     write_shard(&sandbox, 12);
-    let summary = group.ask(&words(&format!("{COLUMNS} workers"))).json();
+    let summary = with_gap(group.ask(&words(&format!("{COLUMNS} workers"))));
     assert!(
         summary["new"]["images"] == 100 && summary["earlier"]["images"] == 1199,
         "{summary}"
@@ -292,6 +309,8 @@ mod extended {
     fn two_slurm_arrays_give_the_columns_of_one_process() {
         let (sandbox, spec) = prepared();
         sandbox.built("data", &spec, &[]);
+        // Its unusable image would fail the last job.
+        std::fs::remove_file(sandbox.path("shards/train-0000.tar")).unwrap();
         run(&sandbox, &format!("{COLUMNS} alone")).ok();
         let slurm = Slurm::start();
         let job = format!(

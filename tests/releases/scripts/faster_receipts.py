@@ -33,7 +33,9 @@ def old_results_are_verified(programs: Programs) -> Any:
 
 def another_run_converts_nothing(programs: Programs) -> Any:
     before = files(programs, "folder")
-    return [convert(programs, out) for out in CONVERSIONS], files(programs, "folder") == before
+    results = [convert(programs, out) for out in CONVERSIONS]
+    # Up to 0.6.0, a conversion with missing files ended with status 0.
+    return [(status - bool(answer["account"]["missing"]), answer) for status, answer in results], files(programs, "folder") == before
 
 
 def a_skipped_image_is_converted_once_it_is_mended(programs: Programs) -> Any:

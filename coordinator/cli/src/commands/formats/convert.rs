@@ -3,6 +3,7 @@
 mod account;
 mod answers;
 mod local;
+mod privacy;
 mod withdraw;
 
 use crate::run::job::{JobArgs, JobSite};
@@ -88,6 +89,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let storage = request.recipe.storage;
     let name = request.name.clone();
     let source = request.source.clone();
+    privacy::create_like(&source, &arguments.out)?;
     let out = block_in_place(|| Base::open(&arguments.out))?;
     let Some(summary) = arguments
         .convert(request, out.clone(), &view.build.name, site)
@@ -118,6 +120,12 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .output
         .print(&value, |_| account::of_run(storage, out.url(), &summary, &lines))?;
     ensure!(summary.has_images(), "there is no usable image");
+    ensure!(
+        account.missing.is_empty() || arguments.is_for_students(&view),
+        "keep the source: {} of its {} files are missing from the result. Mend them or move them out of it, and run the same command again",
+        account.missing.len(),
+        account.files
+    );
     Ok(())
 }
 
