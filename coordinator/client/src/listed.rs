@@ -109,9 +109,20 @@ fn list<'a>(builds: impl IntoIterator<Item = &'a ListedBuild>) -> String {
 
 /// What a search is called after the folder with its images. It may be no valid name.
 pub fn name_for_folder(folder: &str) -> String {
+    let folder = imgcalc_shared::model::composed(folder);
     let words = folder.split(|letter: char| !letter.is_ascii_alphanumeric());
     let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
-    words.join("-").chars().take(40).collect()
+    let name = words.join("-");
+    // Different folders must get different names.
+    if name.len() <= 40 && folder.is_ascii() {
+        return name;
+    }
+    let digest = imgcalc_shared::digest::Digest::of(folder.as_bytes());
+    format!(
+        "{:.32}-{:.6}",
+        if name.is_empty() { "images" } else { &name },
+        digest.to_string()
+    )
 }
 
 #[cfg(test)]
@@ -134,6 +145,22 @@ mod tests {
             is_faster: false,
             is_unfinished: true,
         })
+    }
+
+    #[test]
+    fn different_folders_get_different_names() {
+        let long = "a".repeat(50);
+        let folders = ["细胞", "水果", "été", "ètè", "t", &long, &long[1..], "my photos"];
+        let names = folders.map(name_for_folder);
+        assert!(
+            names.iter().all(|name| imgcalc_shared::dataset::is_name(name)),
+            "{names:?}"
+        );
+        assert_eq!(std::collections::BTreeSet::from_iter(&names).len(), folders.len());
+        assert_eq!(
+            (&*names[7], &names[2]),
+            ("my-photos", &name_for_folder("e\u{301}te\u{301}"))
+        );
     }
 
     #[test]

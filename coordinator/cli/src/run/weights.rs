@@ -91,7 +91,12 @@ pub(crate) fn add_shelf(file: &SpecFile) -> anyhow::Result<()> {
             Some(Ok(_)) => failures = 0,
             Some(Err(why)) if why.is::<Exit>() => return Err(why),
             Some(Err(why)) => {
-                failures += 1;
+                // Nobody waits again for a server that has just been silent.
+                failures += if format!("{why:#}").contains(imgcalc_data::hub::SILENT) {
+                    FAILURES_MAX
+                } else {
+                    1
+                };
                 cause.get_or_insert(why);
                 missing.push(whole.title());
             }

@@ -17,12 +17,15 @@ use std::time::Duration;
 
 const HUB: &str = "https://huggingface.co";
 const PYTORCH: &str = "https://download.pytorch.org";
-const CONNECT_SECONDS_MAX: u64 = 15;
+/// A server that takes longer to begin its answer is not asked again.
+const ANSWER_SECONDS_MAX: u64 = if cfg!(test) { 5 } else { 25 };
 const RETRIES: usize = 3;
 const REDIRECTS_MAX: usize = 10;
 const SILENT_SECONDS_MAX: u64 = 60;
 /// The Hub counts requests in windows of five minutes.
 const WAIT_SECONDS_MAX: u64 = 301;
+/// Why a download has failed, in that case.
+pub const SILENT: &str = "the server does not answer; with HF_HUB_OFFLINE=1, nothing waits for the Hub";
 const REFUSED_TOKEN: &str =
     "the Hub refuses your token, which may have expired; run `hf auth login`, or set HF_TOKEN to a new one";
 
@@ -101,7 +104,11 @@ impl Hub {
         // A later commit may have added the file, so the Hub is asked again; but nobody has to wait for it.
         let retries = if was_absent { 0 } else { RETRIES };
         let download = match get(&url, Some(&self.token), bytes_max, retries) {
-            Err(error) if was_absent && is_transient(&error) => return Ok(None),
+            Err(error)
+                if was_absent && (is_transient(&error) || error.is::<tokio::time::error::Elapsed>()) =>
+            {
+                return Ok(None);
+            }
             download => download?,
         };
         if let Some((entry, version)) = entry.zip(download.version)
@@ -198,7 +205,6 @@ async fn request(
     token: Option<&str>,
 ) -> anyhow::Result<(reqwest::Response, Option<Version>)> {
     let client = reqwest::Client::builder()
-        .connect_timeout(Duration::from_secs(CONNECT_SECONDS_MAX))
         .read_timeout(Duration::from_secs(SILENT_SECONDS_MAX))
         .redirect(reqwest::redirect::Policy::none())
         .build()?;
@@ -210,7 +216,8 @@ async fn request(
         if let Some(token) = token.filter(|token| !token.is_empty() && url.origin() == origin) {
             request = request.bearer_auth(token);
         }
-        let response = request.send().await?;
+        let answer = tokio::time::timeout(Duration::from_secs(ANSWER_SECONDS_MAX), request.send());
+        let response = answer.await.context(SILENT)??;
         version = Version::of(response.headers()).or(version);
         match response.headers().get(http::header::LOCATION) {
             Some(location) if response.status().is_redirection() => url = url.join(location.to_str()?)?,

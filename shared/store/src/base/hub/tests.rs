@@ -157,3 +157,14 @@ fn names_of_models_have_an_owner() {
         assert!(!is_model(path), "{path}");
     }
 }
+
+#[test]
+fn a_silent_server_is_asked_only_once() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let cache = tempfile::tempdir().unwrap();
+    let hub = hub(format!("http://{}", listener.local_addr().unwrap()), cache.path());
+    let error = hub.download("a/b", "c", 100).unwrap_err();
+    assert!(format!("{error:#}").contains(SILENT), "{error:#}");
+    listener.set_nonblocking(true).unwrap();
+    assert_eq!(listener.incoming().take_while(Result::is_ok).count(), 1);
+}

@@ -40,11 +40,16 @@ pub(super) fn download(model: &str, net: &Net) -> anyhow::Result<(Vec<u8>, Optio
 
 /// Layers without weights, such as blurring before a stride, make another net with the same arrays.
 fn check_architecture(config: &Value, net: &Net) -> anyhow::Result<()> {
-    if !Net::PUBLISHED.contains(net) {
+    let is_of_timm = !Net::PUBLISHED.contains(net);
+    if is_of_timm && imgcalc_shared::training::WholeNet::of(net).is_none() {
         return Ok(());
     }
     let (name, stated) = (net.name(), config["architecture"].as_str());
     let is_same = |stated: &str| {
+        // Those with `tf_` in front pad in another way.
+        if is_of_timm {
+            return stated.replace('_', "") == name.replace('_', "");
+        }
         format!("_{stated}_")
             .replace("_100_", "_")
             .replace("v3", "_v3")
@@ -97,6 +102,13 @@ mod tests {
                 is_same,
                 "{config}"
             );
+        }
+        for (net, name) in [
+            (Net::EfficientnetB0 {}, "efficientnet_b0"),
+            (Net::MobilenetV4ConvSmall {}, "mobilenetv4_conv_small"),
+        ] {
+            assert!(check_architecture(&json!({"architecture": name}), &net).is_ok());
+            assert!(check_architecture(&json!({"architecture": format!("tf_{name}")}), &net).is_err());
         }
     }
 }
