@@ -101,7 +101,7 @@ fn of_60e7099b() {
     let printed = run_script(&sandbox, full_python(), "../60e7099b/check.py", &[])
         .ok()
         .stdout;
-    assert!(printed.ends_with("NNN of NNN\n"), "{printed}");
+    assert!(printed.ends_with("142 of 142\n"), "{printed}");
     sandbox.assert_nothing_runs("the check");
 }
 

@@ -327,8 +327,8 @@ mod tests {
             }
         }
         let left = |workers| {
-            let running = RunningAttempt {
-                worker: "w".into(),
+            let running = |number: usize| RunningAttempt {
+                worker: format!("w{number}"),
                 what: "train".into(),
                 progress: None,
                 curve: Vec::new(),
@@ -344,7 +344,7 @@ mod tests {
                 warnings: Default::default(),
                 results: testing::ended(&results),
                 attempts: Vec::new(),
-                running: vec![running; workers],
+                running: (0..workers).map(running).collect(),
                 spending: Spending::default(),
             };
             let mut limited = view.clone();

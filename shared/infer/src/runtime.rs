@@ -275,8 +275,7 @@ impl Runtime {
         let cuda = CUDA::default()
             .with_device_id(number.into())
             .with_tf32(numbers != Numbers::Exact)
-            .with_prefer_nhwc(numbers == Numbers::Float16 && std::env::var_os("X_NCHW").is_none())
-            .with_fuse_conv_bias(std::env::var_os("X_FUSE").is_some());
+            .with_prefer_nhwc(numbers == Numbers::Float16);
         let cuda = if self.searches_algorithms {
             cuda
         } else {

@@ -1,4 +1,4 @@
-"""Runs the main job on this machine's GPU, and measures it beside its rivals. It takes about ten minutes on an H200 with 16 cores.
+"""Runs the main job on this machine's GPU, and measures it beside its rivals. It is meant to take ten minutes on an H200 with 16 cores.
 
 The parts that pack.py has written must lie beside this file. The figures go to OUT/results.json, after each step.
 """

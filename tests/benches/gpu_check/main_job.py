@@ -7,6 +7,7 @@ import signal
 import subprocess
 import threading
 from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
 
 from machine import Machine
@@ -52,7 +53,7 @@ def shared_seconds(attempts: list[dict], length: str) -> float:
     """The worker's time in the first `length` seconds of all attempts. Those that run side by side share it."""
     ends = {attempt["from"] + attempt.get(key, 0) for attempt in attempts for key in ("seconds", length, None)}
     moments, total = sorted(ends), 0.0
-    for begin, end in zip(moments, moments[1:], strict=False):
+    for begin, end in pairwise(moments):
         running = [one for one in attempts if one["from"] <= begin and end <= one["from"] + one["seconds"]]
         total += (end - begin) * sum(end <= one["from"] + one.get(length, 0) for one in running) / max(len(running), 1)
     return total

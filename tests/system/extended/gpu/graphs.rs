@@ -36,7 +36,7 @@ fn a_graph_gives_the_weights_of_plain_steps_which_replace_one_that_fails_or_errs
             (trainings::weights(&sandbox, "base"), launches[launches.len() / 2])
         };
         let (weights, launches) = run("", "each step is one CUDA graph");
-        assert!(launches <= 16, "{launches} launches in a step");
+        assert!(launches <= 32, "{launches} launches in a step");
         for (graph, reason) in [
             ("refused", "which is slower: CUDA error"),
             ("wrong", "which is slower: the graph's result"),

@@ -30,10 +30,10 @@ def test_a_joint_search_uses_all_eight_gpus_and_times_its_package_as_deploy_does
     spec, found, deployed, searched, of_deploy = search(node, 1200, budget="20min")
     assert spec["workers"]["count"] == 8
     assert deployed["package"]["accuracy"] > 0.9
-    serving = {"device": "cuda", "cores": 1, "batch": 32}
+    serving = {"device": "cuda", "cores": 1, "batch": 512}
     assert found["serving"] == deployed["serving"] == serving and found["runtime"] == "onnx_runtime"
     for runs in (searched, of_deploy):
-        assert any(run["device"] != "cpu" and run["images"] == "32" for run in runs)
+        assert any(run["device"] != "cpu" and run["images"] == "512" for run in runs)
 
     gpus = set()
     steps = []

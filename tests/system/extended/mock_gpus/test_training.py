@@ -11,7 +11,7 @@ from node import write_classes
 
 CHECK = Path(__file__).parents[3] / "benches/gpu_check"
 sys.path.append(str(CHECK))
-import training  # noqa: E402
+import training
 
 SEEDS = range(3)
 

@@ -124,7 +124,7 @@ impl Predictors {
         let pace = if runtime.has_gpu_batches() {
             let pace = Pace::on_gpus(steps.last.devices().used.len(), cores);
             let lanes = if steps.last.batches.largest() > BATCH_MAX {
-                std::env::var("X_LANES").map_or(LANES_OF_FAST_GPU, |text| text.parse().unwrap()) * pace.gpus
+                LANES_OF_FAST_GPU * pace.gpus
             } else {
                 pace.lanes
             };

@@ -42,7 +42,7 @@ fn delivered(
     let net =
         json!({"package": package, "net": {"name": "resnet18"}, "storage": "1x1-b8-k4-q20", "weights": []});
     let order = serde_json::from_value(json!({
-        "base": "", "precisions": ["float32", "int8"], "images": images, "validation": images, "reference": "jpeg-75",
+        "base": "", "precisions": ["float32", "int8"], "images": images, "validation": images, "compared": images, "reference": "jpeg-75",
         "nets": [net, net], "serving": {"device": "cpu", "cores": 1, "batch": 32},
     }));
     let measured = |wrong, cost| Measured {

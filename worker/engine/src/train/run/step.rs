@@ -36,7 +36,13 @@ impl Run<'_> {
     }
 
     pub(super) fn rate(&self, done: u64) -> f64 {
-        schedule::rate(self.course.hyper, done, self.steps)
+        let rate = schedule::rate(self.course.hyper, done, self.steps);
+        // A graph reads it from a tensor of floats, and a plain step must give the same.
+        if self.has_fixed_shapes() {
+            f64::from(rate as f32)
+        } else {
+            rate
+        }
     }
 
     /// Draws, uploads and launches kernels as it goes. `choices` gets those of the net's pass.
