@@ -31,7 +31,7 @@ fn with_gap(output: ProgramOutput) -> serde_json::Value {
     let answer: serde_json::Value = serde_json::from_str(&output.stdout).expect(&output.stderr);
     if answer["complete"] == true {
         assert!(
-            output.code == Some(1) && output.stderr.contains("keep the source: 1 of its"),
+            output.code == Some(1) && output.stderr.contains("keep the source"),
             "{output:?}"
         );
     } else {

@@ -38,8 +38,8 @@ fn a_graph_gives_the_weights_of_plain_steps_which_replace_one_that_fails_or_errs
         let (weights, launches) = run("", "each step is one CUDA graph");
         assert!(launches <= 32, "{launches} launches in a step");
         for (graph, reason) in [
-            ("refused", "which is slower: CUDA error"),
-            ("wrong", "which is slower: the graph's result"),
+            ("refused", "slower: libtorch: CUDA error"),
+            ("wrong", "slower: libtorch: the graph's result"),
         ] {
             let (plain, launches) = run(graph, reason);
             assert!(launches > 50, "{launches} launches in a step");

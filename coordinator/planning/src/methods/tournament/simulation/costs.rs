@@ -136,7 +136,8 @@ impl<'a> Costs<'a> {
             return self.pass(&task.net, task.input);
         }
         let batch = f64::from(task.hyper.batch_size);
-        let step = self.batch(&task.net, task.input, batch / gpus, 3.0, task.hyper.precision)[usize::from(gpus > 1.0)];
+        let step = self.batch(&task.net, task.input, batch / gpus, 3.0, task.hyper.precision)
+            [usize::from(gpus > 1.0)];
         let gradient_bytes = 4.0 * parameters(&task.net, self.build.channels, 10).unwrap_or(0) as f64;
         let averaging = 2.0 * (gpus - 1.0) / gpus * gradient_bytes / AVERAGED_BYTES;
         ((step + averaging) / batch).max(self.feeding(task.input))

@@ -49,7 +49,12 @@ fn eight_gpus_spend_a_budget_five_times_as_fast_and_train_the_winner_two_thirds_
 #[test]
 fn a_large_search_keeps_twenty_of_sixty_four_gpus_busy() {
     let run = search(IMAGENET, 400.0 * HOUR).run(8, 8).unwrap();
-    assert!(run.work > 20.0 * run.length, "{} s of work in {} s", run.work, run.length);
+    assert!(
+        run.work > 20.0 * run.length,
+        "{} s of work in {} s",
+        run.work,
+        run.length
+    );
 }
 
 #[test]
