@@ -104,7 +104,8 @@ impl Sandbox {
             .env("HF_HUB_OFFLINE", "1")
             .env("HF_HUB_CACHE", self.path("no-hub"))
             // Exact times are not needed.
-            .env("IMGCALC_MEASURE_SECONDS", "0");
+            .env("IMGCALC_MEASURE_SECONDS", "0")
+            .env("IMGCALC_TEST_ANY_TIME", "1");
         if !self.has_avif {
             command.env("IMGCALC_LIBAVIF", "absent.so");
         }

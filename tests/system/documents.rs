@@ -295,6 +295,46 @@ fn every_command_that_a_page_names_exists() {
 }
 
 #[test]
+fn the_parser_accepts_every_command_line_of_the_guides() {
+    let program = programs::program("imgcalc");
+    let mut refusals = Vec::new();
+    let mut count = 0;
+    for page in pages().iter().filter(|page| {
+        ["docs/guide", "docs/tutorials", "README"]
+            .iter()
+            .any(|start| page.name().starts_with(start))
+    }) {
+        for line in page
+            .text
+            .replace("\\\n", " ")
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("imgcalc "))
+        {
+            let line = [" #", " |", " >", " <", " &"]
+                .iter()
+                .fold(line, |line, end| line.split(end).next().unwrap_or(line));
+            if !line.contains(['$', '…', '`']) {
+                // The words before `--help` are parsed, and nothing is done.
+                let parsed = programs::run(
+                    Command::new("sh")
+                        .args(["-fc", &format!("\"$0\" {line} --help")])
+                        .arg(&program),
+                );
+                refusals.extend(
+                    (parsed.code != Some(0)).then(|| format!("{}: {line}: {}", page.name(), parsed.stderr)),
+                );
+                count += 1;
+            }
+        }
+    }
+    assert!(
+        count > 100 && refusals.is_empty(),
+        "of {count}:\n{}",
+        refusals.concat()
+    );
+}
+
+#[test]
 fn every_example_of_a_spec_is_valid() {
     let mut found = 0;
     for page in pages() {

@@ -71,7 +71,7 @@ for name, height, width in json.load(open('cases.json')):
         upright = PIL.ImageOps.exif_transpose(PIL.Image.open('plain.png'))
         assert module['prepare'](PIL.Image.open('mistyped.png')).equal(module['prepare'](upright)), (name, orientation)
     image.save('xmp.webp', lossless=True, xmp=b'<tiff:Orientation>6</tiff:Orientation>')
-    assert module['prepare'](PIL.Image.open('xmp.webp')).equal(module['prepare'](image)), name
+    assert module['prepare'](PIL.Image.open('xmp.webp')).equal(module['prepare'](image.transpose(PIL.Image.Transpose.ROTATE_270))), name
     white = module['prepare'](PIL.Image.new('RGB', image.size, 'white'))
     for mode in 'RGBA', 'LA':
         assert module['prepare'](PIL.Image.new(mode, image.size)).equal(white), (name, mode)

@@ -225,7 +225,28 @@ fn only_those_who_can_read_its_credentials_reach_a_local_search() {
 }
 
 #[test]
-fn unlabelled_images_may_be_in_an_object_store() {
-    let line = "find photos --time 1ms --budget 1min --unlabelled s3://images/more --help";
-    Sandbox::new().imgcalc(&Vec::from_iter(line.split(' '))).ok();
+fn results_are_as_private_as_their_source() {
+    let sandbox = Sandbox::new();
+    class_folders(&sandbox.path("photos"), 12, ImageFormat::Png);
+    for (mode, base, closed) in [(0o755, "open", 0), (0o750, "team", 0o007), (0o700, "own", 0o077)] {
+        fs::set_permissions(
+            sandbox.path("photos"),
+            std::os::unix::fs::PermissionsExt::from_mode(mode),
+        )
+        .unwrap();
+        sandbox
+            .imgcalc(&[
+                "data",
+                "import",
+                "photos",
+                "--name=photos",
+                "--size=8",
+                "--base",
+                base,
+            ])
+            .ok();
+        let mode_of =
+            |base: &str| std::os::unix::fs::MetadataExt::mode(&sandbox.path(base).metadata().unwrap());
+        assert_eq!(mode_of(base), mode_of("open") & !closed);
+    }
 }

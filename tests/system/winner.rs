@@ -271,6 +271,50 @@ mod extended {
     }
 
     #[test]
+    fn a_missed_limit_and_a_net_that_cannot_be_loaded_are_failures() {
+        let instant = [
+            ("inference_flops", 1e15),
+            ("decoding_us", 0.01),
+            ("scaled_decoding_us", 0.01),
+        ];
+        let sandbox = Sandbox::without_avif().with_recorded_times(&instant);
+        write_images(&sandbox);
+        let find = FIND.map(|word| {
+            if word.starts_with("--time") {
+                "--time=0.2us"
+            } else {
+                word
+            }
+        });
+        sandbox.imgcalc(&find).ok();
+        let deployed = programs::run(
+            sandbox
+                .command(&["deploy", "photos", "--json"])
+                .env_remove("IMGCALC_TEST_ANY_TIME"),
+        );
+        let shown: Value = serde_json::from_str(&deployed.stdout).unwrap();
+        assert_eq!(
+            (deployed.code, &shown["meets_time"], number(&shown, "time_us_max")),
+            (Some(3), &json!(false), 0.2)
+        );
+        assert!(sandbox.path("photos.onnx").exists());
+
+        for file in imgcalc_tests::sandbox::files(&sandbox.path("default/base")) {
+            if file
+                .file_name()
+                .is_some_and(|name| name.to_string_lossy().starts_with("weights-"))
+            {
+                imgcalc_tests::sandbox::flip(&file, 100);
+            }
+        }
+        let refusal = sandbox.imgcalc(&find).refused();
+        assert!(
+            refusal.contains("cannot be loaded") && refusal.contains("imgcalc repair"),
+            "{refusal}"
+        );
+    }
+
+    #[test]
     fn the_answer_names_classes_that_look_alike_or_lack_training_or_test_images() {
         let sandbox = Sandbox::without_avif().with_recorded_times(&[]);
         write_images(&sandbox);

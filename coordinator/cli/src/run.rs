@@ -13,6 +13,7 @@ pub(crate) mod named;
 pub(crate) mod named_format;
 pub(crate) mod names;
 pub(crate) mod pools;
+pub(crate) mod privacy;
 pub(crate) mod protect;
 pub(crate) mod scaling;
 pub(crate) mod shrink;

@@ -45,11 +45,10 @@ fn preparation(package: &Package) -> Option<String> {
     """An 8-bit image of any size, resized as the training images were, as CHANNELS × HEIGHT × WIDTH."""
     if image.mode.startswith(("I", "F")):
         raise ValueError(f"this image has the mode {{image.mode}}; scale it to 8 bits first, with the white level of the import")
+    # Unlike `exif_transpose`, this survives other tags of a wrong type. Pillow turns a TIFF file as it loads it.
+    image.load()
+    exif = image.getexif()
     image = image.convert("RGBA")
-    # Unlike `exif_transpose`, this reads no orientation from XMP, as the import does not, and survives other tags of a wrong type.
-    exif = PIL.Image.Exif()
-    if image.info.get("exif", b"").removeprefix(b"Exif\0\0").startswith((b"II*\0", b"MM\0*")):
-        exif.load(image.info["exif"])
     turns = {{2: "FLIP_LEFT_RIGHT", 3: "ROTATE_180", 4: "FLIP_TOP_BOTTOM", 5: "TRANSPOSE", 6: "ROTATE_270", 7: "TRANSVERSE", 8: "ROTATE_90"}}
     if turn := turns.get(exif.get(PIL.ExifTags.Base.Orientation)):
         image = image.transpose(PIL.Image.Transpose[turn])

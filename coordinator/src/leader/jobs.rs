@@ -30,6 +30,15 @@ impl Core {
     ) -> Result<(BuildId, bool), LeaderError> {
         let id = job.id();
         let joins = self.state.joins(&job);
+        // A new run would spend without any limit.
+        if let Some(earlier) = self.state.builds().get(&id)
+            && earlier.phase.is_stopped()
+            && !joins
+            && earlier.build.job().is_some_and(|stored| stored.asks_same(&job))
+        {
+            let why = earlier.phase.reason().unwrap_or_default();
+            return Err(LeaderError::Refused(format!("build {id} has stopped: {why}")));
+        }
         let grant = |limit| {
             if joins {
                 self.grant_budget(&id, None, limit, now_ms)

@@ -8,6 +8,7 @@ mod jpeg;
 mod levels;
 mod limits;
 mod model_input;
+mod orientation;
 mod others;
 mod scaled;
 mod unread;
@@ -20,10 +21,11 @@ use imgcalc_shared::format::Size;
 use limits::admit;
 use std::sync::MutexGuard;
 
-pub use jpeg::{Jpeg, first_picture as jpeg, is_jpeg, read_stored as read_stored_jpeg};
+pub use jpeg::{Jpeg, first_picture as jpeg, is_jpeg};
 pub use levels::{opaque, white_for};
 pub use limits::BadImage;
-pub use others::decoder_of;
+pub use orientation::stated_orientation;
+pub use others::{decoder_of, orientation_of};
 pub use scaled::ScaledReader;
 
 /// A decoded file.
@@ -41,6 +43,10 @@ pub struct Decoded {
     pub few_bits: bool,
     /// The highest level of a 16-bit image.
     pub brightest: Option<u16>,
+    /// The same without its very few brightest samples, which may be defects of the sensor.
+    pub bright: Option<u16>,
+    /// Whether [`read_stored`] would turn it in another way.
+    pub is_oddly_turned: bool,
 }
 
 /// How an image of 16 bits was scaled to 8.
@@ -69,6 +75,8 @@ impl Decoded {
 pub struct Source {
     picture: Picture,
     orientation: Orientation,
+    /// By the 16-bit EXIF number before the pixels alone.
+    usual_orientation: Orientation,
     bytes: usize,
     few_bits: bool,
     /// The image itself, if it has 16 bits.
@@ -107,6 +115,7 @@ impl Source {
         Ok(Source {
             picture,
             orientation,
+            usual_orientation: orientation,
             bytes,
             few_bits,
             deep,
@@ -137,6 +146,20 @@ pub fn decode_fitted(
     decode_with(read, file, size, fit, channels)
 }
 
+/// For [`decode_with`] and a file that a dataset holds, whose pixels never change. Earlier releases imported JPEG files whose data ends
+/// early, and read only the usual tag of a rotation.
+pub fn read_stored(file: &[u8]) -> Result<Source, String> {
+    let source = if is_jpeg(file) {
+        jpeg::read_stored(file)
+    } else {
+        others::read(file)
+    }?;
+    Ok(Source {
+        orientation: source.usual_orientation,
+        ..source
+    })
+}
+
 /// Like [`decode_fitted`], with the reader for the file's type.
 pub fn decode_with(
     read: fn(&[u8]) -> Result<Source, String>,
@@ -149,6 +172,7 @@ pub fn decode_with(
         let Source {
             picture,
             orientation,
+            usual_orientation,
             bytes,
             few_bits,
             mut deep,
@@ -157,6 +181,7 @@ pub fn decode_with(
         let brightest = deep
             .as_mut()
             .and_then(|image| levels::colours(image).map(|level| *level).max());
+        let bright = deep.as_mut().and_then(levels::bright);
         let picture = deep
             .zip(fit.white())
             .map_or(picture, |(image, white)| levels::with_white(image, white.get()));
@@ -188,6 +213,8 @@ pub fn decode_with(
             bytes,
             few_bits,
             brightest,
+            bright,
+            is_oddly_turned: orientation != usual_orientation,
         })
     };
     // A panic in the decoder must fail only one image, not the whole import.

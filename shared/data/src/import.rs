@@ -38,11 +38,12 @@ use crate::sources::source::{self, Part, Shape, Source};
 pub use crate::sources::split::Split;
 use crate::{Base, Observer, dataset};
 use anyhow::{bail, ensure};
-use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, UNLABELLED, is_name};
+use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, Splits, UNLABELLED, is_name};
 use imgcalc_shared::digest::Digest;
 use plan::Plan;
 pub(crate) use record::RECORDS;
 pub use survey::{Example, Preview, Survey, held_out_classes, preview, survey};
+pub use white::white_of_files;
 use writer::Written;
 
 /// [`Note::what`] for the usable images of a source that its dataset lacks.
@@ -133,7 +134,15 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
     }
     let written = job.write_with_one_white(&plan)?;
     let manifest = &written.manifest;
-    check_trainable(manifest, options)?;
+    let has_boxes = manifest.annotations.is_some();
+    check_trainable(
+        &manifest.classes,
+        has_boxes,
+        manifest.splits,
+        manifest.skipped_count,
+        options,
+    )
+    .map_err(|error| source.findings.explain(error))?;
     ensure!(
         !options.keeps_splits || !source.has(Part::Test) || manifest.splits.test > 0,
         "none of the source's test images is usable; replace them"
@@ -209,18 +218,23 @@ impl Job<'_> {
     }
 }
 
-fn check_trainable(manifest: &Manifest, options: &Options) -> anyhow::Result<()> {
-    if let ([class], None) = (&manifest.classes[..], &manifest.annotations)
+fn check_trainable(
+    classes: &[String],
+    has_boxes: bool,
+    splits: Splits,
+    skipped: u64,
+    options: &Options,
+) -> anyhow::Result<()> {
+    if let ([class], false) = (classes, has_boxes)
         && class != UNLABELLED
     {
         bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
     }
-    let splits = manifest.splits;
     if splits.train == 0 || splits.validation == 0 && options.holds_out() {
         bail!(
             "there is no usable image to {} on ({} left out); add some",
             if splits.train == 0 { "train" } else { "validate" },
-            manifest.skipped_count
+            skipped
         );
     }
     Ok(())

@@ -38,6 +38,7 @@ pub use labels::{Form, FormRow, class_names, prompts};
 pub use observer::{Observer, Progress};
 pub use upkeep::frames::looks_like_frames;
 pub use upkeep::inspect::{inspect, inspect_file};
+pub use upkeep::lacking::Lacking;
 pub use upkeep::stats::stats;
 pub use upkeep::verify::verify;
 pub use upkeep::{export, inspect, show, space, stats, values, verify};

@@ -4,6 +4,7 @@ mod check;
 pub mod export;
 pub mod frames;
 pub mod inspect;
+pub mod lacking;
 pub mod show;
 pub mod space;
 pub mod stats;

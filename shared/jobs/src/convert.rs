@@ -16,6 +16,7 @@ mod inventory;
 mod maker;
 mod mend;
 mod mix;
+mod moves;
 mod pieces;
 mod places;
 mod plan;
@@ -61,6 +62,8 @@ use recipe::Converter;
 use serde::{Deserialize, Serialize};
 use state::{Piece, Plan, Round, Unit};
 use std::collections::HashSet;
+use std::num::NonZeroU16;
+use std::path::Path;
 use std::sync::OnceLock;
 use target::Target;
 
@@ -94,6 +97,7 @@ pub struct Conversion {
     /// Whether an earlier run made the plan.
     is_resumed: bool,
     units: OnceLock<(Unit, Vec<Piece>)>,
+    moves: OnceLock<moves::Moves>,
     /// What the rounds have done that this value has finished.
     new: Tally,
 }
@@ -123,6 +127,35 @@ impl Summary {
 impl Request {
     fn state(&self, out: Base) -> State {
         State::of_conversion(out, self.recipe.storage.format().map(|_| &self.name))
+    }
+
+    /// If the recipe lacks a white, takes that of an earlier run to `out`, or else that of the images in a folder.
+    pub fn with_one_white(self, out: &Base) -> anyhow::Result<Request> {
+        let with = |white: NonZeroU16| {
+            let mut request = self.clone();
+            request.recipe.set_white(white).map(|()| request)
+        };
+        let is_earlier = |request: &Request| request.check(out, true).is_ok();
+        if !self.recipe.lacks_white() || is_earlier(&self) {
+            return Ok(self);
+        }
+        for white in [255, 1023, 4095, u16::MAX]
+            .into_iter()
+            .filter_map(NonZeroU16::new)
+        {
+            if let request = with(white)?
+                && is_earlier(&request)
+            {
+                return Ok(request);
+            }
+        }
+        let source = Path::new(&self.source);
+        let files = if source.is_dir() {
+            Scan::of(source, out.folder().as_deref())?.images
+        } else {
+            Vec::new()
+        };
+        imgcalc_data::import::white_of_files(&files).map_or(Ok(self.clone()), with)
     }
 
     /// The checks that need no listing of the source.
@@ -193,6 +226,7 @@ impl Conversion {
             plan: Plan::default(),
             is_resumed: false,
             units: OnceLock::new(),
+            moves: OnceLock::new(),
             new: Tally::default(),
         })
     }
@@ -322,6 +356,7 @@ impl Conversion {
         );
         self.plan = Plan::default();
         self.units.take();
+        self.moves.take();
         self.target = self
             .history
             .update(&mut self.state, &self.request, &self.converter)?;

@@ -103,6 +103,7 @@ impl View {
             && header.threshold.is_none_or(|only| only == threshold)
             && header.choices.is_none_or(|only| only == self.choices)
             && !(self.has_full_masks && header.lacks_full_masks)
+            && !(self.extras.exif && header.lacks_capture)
             && self.reaches_extras(answer)
     }
 

@@ -64,7 +64,8 @@ class Machine:
             process = self.start(*command, stdout=subprocess.PIPE, stderr=log)
             output = process.communicate()[0]
             print(output[:20_000], f"took {time.perf_counter() - start:.1f} s", file=log)
-        if process.returncode:
+        # With 3, `deploy` has said that its package is slower than the limit.
+        if process.returncode not in (0, 3):
             raise RuntimeError(f"{' '.join(map(str, command))} has failed; see {log.name}")
         return output
 

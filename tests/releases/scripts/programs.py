@@ -87,6 +87,7 @@ class Programs:
             "IMGCALC_WORKER": str(self.folder / "imgcalc-worker"),
             "IMGCALC_DATA_DIR": "data",
             "IMGCALC_MEASURE_SECONDS": "0",
+            "IMGCALC_TEST_ANY_TIME": "1",
             "NO_PROXY": "127.0.0.1",
             "no_proxy": "127.0.0.1",
             "OMP_WAIT_POLICY": "PASSIVE",

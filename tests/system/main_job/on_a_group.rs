@@ -114,6 +114,10 @@ fn a_joint_search_survives_a_killed_leader_and_worker_and_its_package_scores_as_
             && sandbox.path("early.onnx").exists(),
         "{early:?}"
     );
+    assert!(
+        early.stderr.contains("running the net"),
+        "its accuracy is not its own: {early:?}"
+    );
     group.start_worker(WORKER, &[]);
 
     let found = find.finish(PATIENCE).json();

@@ -107,6 +107,19 @@ def test_answers_follow_the_contents_of_images_and_serve_other_tables() -> None:
     assert summary["steps"] == {"model": 12} and summary["classes"].keys() <= set("abc")
 
 
+def test_a_place_is_stored_only_on_request() -> None:
+    tiny.photos("photos", 3)
+    exif = Image.Exif()
+    exif.get_ifd(0x8825).update({1: "N", 2: (48.0, 7.0, 30.0), 3: "E", 4: (11.0, 30.0, 0.0)})
+    Image.open("photos/red/2.jpg").rotate(5).save("photos/there.jpg", exif=exif)
+    save(OneSpot())
+    line = f"predict photos {MODEL} --out t.jsonl"
+    ask(line)
+    # Only the image with a place has to be read again.
+    assert ask(f"{line} --exif")["new"] == 1
+    assert [row["latitude"] for row in lines("t.jsonl") if row["latitude"]] == [48.125]
+
+
 def test_a_stopped_run_leaves_a_partial_table_and_a_second_command_waits_and_continues(monkeypatch: pytest.MonkeyPatch) -> None:
     tiny.photos("photos", 6)
     save(OneSpot())

@@ -23,7 +23,7 @@ pub(crate) struct SourceArgs {
     /// smaller IDX images get a black border].
     #[arg(long)]
     fit: Option<Fit>,
-    /// The level of 16-bit images that becomes white, such as 4095. It is recorded with the fit [default: 255, 1023, 4095 or 65535, by the brightest image; for `convert`, the build's, or else each image's own].
+    /// The level of 16-bit images that becomes white, such as 4095. It is recorded with the fit [default: 255, 1023, 4095 or 65535, by the brightest image; for `convert`, the build's if it has one].
     #[arg(long, value_name = "LEVEL")]
     white: Option<std::num::NonZeroU16>,
     /// A table or a COCO file to read, in the source or on this machine; may be repeated [default: all that name the images].
@@ -51,6 +51,9 @@ pub(crate) struct SourceArgs {
     /// Take the classes from the folders at this level; those directly in the source are at level 1.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), help_heading = HEADING)]
     class_level: Option<u8>,
+    /// Take each class from the start of the file's name, as in cat.12.jpg.
+    #[arg(long, conflicts_with_all = ["class_level", "label_column", "no_labels", "boxes"], help_heading = HEADING)]
+    classes_in_names: bool,
     /// What the four numbers of a box in COCO or Parquet are: a corner and the sides, or two corners [default for COCO: xywh].
     #[arg(long, value_parser = ["xywh", "xyxy"], help_heading = HEADING)]
     box_format: Option<String>,
@@ -91,12 +94,15 @@ impl SourceArgs {
         let words = [self.source.display().to_string()]
             .into_iter()
             .chain(options)
+            .chain(self.classes_in_names.then(|| "--classes-in-names".into()))
             .chain(self.no_labels.then(|| "--no-labels".into()));
         Vec::from_iter(words.map(|word| imgcalc_cluster::quoted(&word).to_string()))
     }
 
     /// The options of an import under this name, with defaults for all that is not about the source.
+    /// Also makes all later results as private as the source.
     pub(crate) fn options(&self, name: String) -> Options {
+        super::privacy::keep_like(&self.source);
         Options {
             source: self.source.clone(),
             name,
@@ -113,6 +119,7 @@ impl SourceArgs {
                     .flat_map(|all| all.split(','))
                     .map(String::from)
                     .collect(),
+                classes_in_names: self.classes_in_names,
                 group_column: self.group_column.clone(),
                 class_level: self.class_level,
                 none: self.no_labels,

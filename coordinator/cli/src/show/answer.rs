@@ -325,6 +325,22 @@ pub(crate) fn print_confirmation(
         );
         return Ok(());
     }
+    let used = answer.confirmation.as_ref().map(|found| found.used().task);
+    let net = used
+        .or(answer.best_so_far.as_ref().map(|best| best.task))
+        .filter(|_| after.build.tournament.is_some());
+    // A base that this machine cannot open says nothing about its objects.
+    if let Some(trained) =
+        net.and_then(|task| imgcalc_planning::plan::Results::trained(&after.results, &task))
+        && let Ok(base) = tokio::task::block_in_place(|| imgcalc_data::Base::open_existing(&after.build.base))
+        && let Err(why) = tokio::task::block_in_place(|| base.get_verified(&trained.weights))
+        && imgcalc_data::dataset::is_damage(&why)
+    {
+        bail!(
+            "the best net of build {id} cannot be loaded: {why}\n  `imgcalc repair {id}{}` trains it again",
+            target.flag()
+        );
+    }
     if let Some((best, lead)) = answer.best_so_far.as_ref().zip(Summary::of(&answer)) {
         // Scripts read the row that `use` names.
         let value = json!({

@@ -19,6 +19,8 @@ use std::path::Path;
 pub(crate) struct Exit(pub(crate) u8);
 
 impl Exit {
+    /// The result is written, but is too slow.
+    pub(crate) const MISSED_LIMIT: Exit = Exit(3);
     /// Exit status after Ctrl-C, by shell convention: 128 + SIGINT.
     pub(crate) const INTERRUPTED: Exit = Exit(130);
 }

@@ -196,6 +196,40 @@ fn datasets_without_a_record_are_protected_and_get_one_with_their_first_change()
 }
 
 #[test]
+fn the_originals_are_needed_while_they_hold_what_the_dataset_lacks() {
+    let place = Place::new();
+    let needs = |name: &str, options: &str, why: &str| {
+        place.ok(&format!(
+            "data import src --base base --name {name} --size 48{options}"
+        ));
+        let verify = format!("data verify {name} --base base");
+        place.says(&verify, 0, why);
+        place.json(&verify)["needs_originals"] == true
+    };
+    assert!(!needs("whole", "", "not needed"));
+    assert!(needs("sample", " --limit 9", "lacks 3 of its images"));
+    write(&place.path("src/walk.mp4"), b"frames");
+    assert!(needs("video", "", "lacks 1 of its files"));
+    let mut animation = Vec::new();
+    let frame = |level| {
+        image::Frame::new(image::RgbaImage::from_pixel(
+            48,
+            48,
+            image::Rgba([level, 9, 9, 255]),
+        ))
+    };
+    image::codecs::gif::GifEncoder::new(&mut animation)
+        .encode_frames([frame(0), frame(200)])
+        .unwrap();
+    let class = std::fs::read_dir(place.path("src"))
+        .unwrap()
+        .flatten()
+        .find(|entry| entry.path().is_dir());
+    write(&class.unwrap().path().join("moving.gif"), &animation);
+    assert!(needs("frames", "", "lacks 2 of its files"));
+}
+
+#[test]
 fn damage_to_any_object_of_a_copy_is_found_and_makes_gc_delete_nothing() {
     let place = Place::new();
     place.append("base", 100..103);

@@ -53,7 +53,6 @@ fn a_new_table_keeps_names_as_text_and_hides_whose_answer_is_whose() {
 #[test]
 fn rows_are_added_to_a_table_as_a_spreadsheet_saved_it() {
     let text = "My labels\r\n\r\nLabel;File;Why\r\n Hound ;x\\é.png;\"two\r\nlines\"\r\n;;\r\ncat;gone.png;\r\n;a.png;";
-    let latin = |text: &str| Vec::from_iter(text.chars().map(|letter| letter as u8));
     let wide = |text: &str| {
         Vec::from_iter(
             format!("\u{feff}{text}")
@@ -63,7 +62,7 @@ fn rows_are_added_to_a_table_as_a_spreadsheet_saved_it() {
     };
     let longer = format!("{text}\r\n;猫.png;\r\n");
     for (before, after) in [
-        (latin(text), format!("\u{feff}{longer}").into_bytes()),
+        (text.into(), format!("\u{feff}{longer}").into_bytes()),
         (wide(text), wide(&longer)),
     ] {
         let file = saved(before);

@@ -106,9 +106,11 @@ pub fn find(
             ),
         )
     };
+    // Left and right may matter, and only a joint search tests that.
+    let augment = joint.map_or("", |_| "augment = { horizontal_flip = 0.5 }\n");
     format!(
         "[training]\n{start}\n{rates}epochs = {epochs}\nwarmup_epochs = {}\n{batches}\n\
-         validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}{search}\n\
+         validation_images = {}\n{augment}{measure}{search}\n\
          [baselines]\nfiles = [\"{}\"]\n\n[confirm]\nsearch_images = {SEARCHED_MAX}\n{}",
         u32::from(epochs >= 4),
         validation.min(validation_max),

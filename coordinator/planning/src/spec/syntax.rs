@@ -55,6 +55,17 @@ pub fn toml_error(text: &str, error: &Error) -> String {
             &format!(", expected an integer from 0 to {most}"),
         );
     }
+    let line = error.span().and_then(|span| {
+        text[text.get(..span.start)?.rfind('\n').map_or(0, |end| end + 1)..]
+            .lines()
+            .next()
+    });
+    if line.is_some_and(|line| {
+        line.chars()
+            .any(|letter| letter.is_whitespace() && !letter.is_ascii())
+    }) {
+        words += "\nthat line has a no-break space or the like; replace it with an ordinary one";
+    }
     if unknown_name(error.message()).is_some() {
         words += "\ncheck the spelling; if the file was written for a newer release, upgrade this program";
     }
@@ -108,6 +119,7 @@ mod tests {
         let long = "x".repeat(100_000);
         let small = "[net]\nname = \"small_resnet\"";
         for (extra, expected) in [
+            ("[buckets]\ncount\u{a0}= 4".into(), "a no-break space"),
             (
                 "[buckets]\ncount = 1000000000".into(),
                 "buckets.count = 1000000000: must be from 1 to 4096",

@@ -278,6 +278,7 @@ fn a_job_stops_at_its_budget_and_a_larger_one_continues_it() {
     let first = group.work(99);
     assert!((4..=5).contains(&first), "{first}");
     assert!(group.view().phase.reason().unwrap().contains("--budget"));
+    assert!(group.submit(job("/photos", 2, None)).is_err());
     assert_eq!(group.submit(job("/photos", 2, Some(4.5))), Ok(true));
     assert_eq!(group.state(), "stopped");
     assert_eq!(group.submit(job("/photos", 3, Some(20.0))), Ok(true));

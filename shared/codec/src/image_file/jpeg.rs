@@ -45,8 +45,8 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     )
 }
 
-/// For [`super::decode_with`] and a JPEG file that a dataset holds. Earlier releases imported files whose data ends early.
-pub fn read_stored(file: &[u8]) -> Result<Source, String> {
+/// See [`super::read_stored`].
+pub(super) fn read_stored(file: &[u8]) -> Result<Source, String> {
     let jpeg = Jpeg::open(file)?;
     decode(&jpeg, jpeg.ended(), false)
 }
@@ -96,7 +96,8 @@ fn decode(jpeg: &Jpeg<'_>, mut picture: Cow<'_, [u8]>, is_strict: bool) -> Resul
             channels,
             samples,
         },
-        orientation: orientation.unwrap_or(Orientation::NoTransforms),
+        orientation: orientation.unwrap_or_else(|| jpeg.orientation()),
+        usual_orientation: orientation.unwrap_or(Orientation::NoTransforms),
         bytes: jpeg.bytes().len(),
         few_bits: false,
         deep: None,

@@ -99,6 +99,13 @@ pub(super) fn colours(image: &mut DynamicImage) -> impl Iterator<Item = &mut u16
         .flat_map(move |pixel| &mut pixel[..if kind.has_color() { 3 } else { 1 }])
 }
 
+/// See [`super::Decoded::bright`].
+pub(super) fn bright(image: &mut DynamicImage) -> Option<u16> {
+    let mut levels = Vec::from_iter(colours(image).map(|level| *level));
+    let rank = levels.len().checked_sub(1 + (levels.len() / 256).min(16))?;
+    Some(*levels.select_nth_unstable(rank).1)
+}
+
 /// The picture of a 16-bit image, in which this level and all above it are white.
 pub(super) fn with_white(mut image: DynamicImage, white: u16) -> Picture {
     let white = u32::from(white);

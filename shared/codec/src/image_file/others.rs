@@ -1,5 +1,6 @@
 //! PNG, WebP, BMP, GIF and TIFF files.
 
+use super::orientation::{exif_of_png, stated_orientation};
 use super::{BadImage, Jpeg, Source, unread};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader};
@@ -36,7 +37,8 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     };
     let mut decoder = decoder_of(&bytes, format).map_err(reason)?;
     let (width, height) = decoder.dimensions();
-    Source::of(Size { height, width }, file.len(), || {
+    let stated = orientation_of(file, format, &mut decoder);
+    let source = Source::of(Size { height, width }, file.len(), || {
         if format == ImageFormat::Tiff
             && let Some(flaw) = flaw_in_jpeg_data(file)
         {
@@ -46,7 +48,26 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
         let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
         let image = DynamicImage::from_decoder(decoder).map_err(reason)?;
         Ok((image, orientation))
+    })?;
+    Ok(Source {
+        orientation: stated,
+        ..source
     })
+}
+
+/// How the picture of a file with this decoder is turned upright.
+pub fn orientation_of(file: &[u8], format: ImageFormat, decoder: &mut dyn ImageDecoder) -> Orientation {
+    match decoder.orientation() {
+        Ok(usual) if usual != Orientation::NoTransforms || format == ImageFormat::Tiff => usual,
+        _ => {
+            let exif = decoder
+                .exif_metadata()
+                .ok()
+                .flatten()
+                .or_else(|| (format == ImageFormat::Png).then(|| exif_of_png(file))?);
+            stated_orientation(exif.as_deref(), decoder.xmp_metadata().ok().flatten().as_deref())
+        }
+    }
 }
 
 /// The library's decoder for a file. Other crates take it from here, or they would compile every decoder again.

@@ -126,3 +126,62 @@ fn big_tiff_is_named() {
         assert!(decode(start, None, None).unwrap_err().contains("BigTIFF"));
     }
 }
+
+#[test]
+fn every_record_of_a_rotation_is_applied_but_a_stored_file_keeps_its_pixels() {
+    use image::ImageEncoder;
+    use image::codecs::{png::PngEncoder, webp::WebPEncoder};
+    let exif = |kind: u8| {
+        [
+            b"II*\0\x08\0\0\0\x01\0\x12\x01",
+            &[kind][..],
+            b"\0\x01\0\0\0\x06\0\0\0\0\0\0\0",
+        ]
+        .concat()
+    };
+    let (short, long) = (exif(3), exif(4));
+    let in_jpeg = |content: &[&[u8]]| {
+        let (file, content) = (jpeg_file(), content.concat());
+        [
+            &file[..2],
+            &[0xFF, 0xE1, 0, 2 + content.len() as u8],
+            &content,
+            &file[2..],
+        ]
+        .concat()
+    };
+    fn encode(mut encoder: impl ImageEncoder, exif: Vec<u8>) {
+        encoder.set_exif_metadata(exif).unwrap();
+        encoder
+            .write_image(&[9; 40 * 30 * 3], 40, 30, image::ExtendedColorType::Rgb8)
+            .unwrap();
+    }
+    let (mut webp, mut png) = (Vec::new(), Vec::new());
+    encode(
+        WebPEncoder::new_lossless(&mut webp),
+        [&b"Exif\0\0"[..], &short].concat(),
+    );
+    encode(PngEncoder::new(&mut png), short.clone());
+    let start = memchr::memmem::find(&png, b"eXIf").unwrap() - 4;
+    let end = png.len() - 12;
+    png[start..end].rotate_left(12 + short.len());
+    let xmp: &[u8] = b"http://ns.adobe.com/xap/1.0/\0";
+    for (file, is_odd) in [
+        (in_jpeg(&[b"Exif\0\0", &short]), false),
+        (in_jpeg(&[b"Exif\0\0", &long]), true),
+        (in_jpeg(&[xmp, b"<a tiff:Orientation=\"6\"/>"]), true),
+        (in_jpeg(&[xmp, b"<tiff:Orientation>6</tiff:Orientation>"]), true),
+        (webp, true),
+        (png, true),
+    ] {
+        let decoded = decode(&file, None, None).unwrap();
+        assert_eq!(
+            (decoded.picture.size.width, decoded.is_oddly_turned),
+            (30, is_odd),
+            "{:?}",
+            &file[..40]
+        );
+        let stored = decode_with(read_stored, &file, None, Fit::Stretch, None).unwrap();
+        assert_eq!(stored.picture.size.width, if is_odd { 40 } else { 30 });
+    }
+}

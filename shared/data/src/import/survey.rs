@@ -128,16 +128,44 @@ pub fn preview(
         );
     }
     source.check_store()?;
+    let splits = Splits {
+        train,
+        validation,
+        test,
+    };
+    let has_boxes = plan.ids().next().is_some_and(|(part, index)| {
+        source
+            .pixels
+            .instances(part, index, shape.size, shape.fit)
+            .is_some()
+    });
+    if options.continues.is_none() {
+        super::check_trainable(
+            &source.classes,
+            has_boxes,
+            splits,
+            source.skipped.len() as u64,
+            options,
+        )
+        .map_err(|error| findings.explain(error))?;
+    }
+    if !has_boxes {
+        let labels = Vec::from_iter(
+            plan.ids()
+                .map(|(part, index)| source.candidate(part, index).label),
+        );
+        findings.notes.0.extend(super::taker::missing_classes(
+            &source.classes,
+            |images| labels[images].iter().copied().collect(),
+            splits,
+        ));
+    }
     Ok(Preview {
         size: shape.size,
         fit: shape.fit,
         channels: shape.channels,
         classes: source.classes.clone(),
-        splits: Splits {
-            train,
-            validation,
-            test,
-        },
+        splits,
         source_bytes: plan
             .ids()
             .map(|(part, index)| source.candidate(part, index).bytes)

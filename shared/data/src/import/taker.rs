@@ -355,7 +355,7 @@ fn check_boxes(instances: &[Vec<Instance>], splits: Splits) -> anyhow::Result<()
 }
 
 /// Lists the classes that are missing from each non-empty split. `shown` returns the classes in a range of images.
-fn missing_classes(
+pub(super) fn missing_classes(
     classes: &[String],
     shown: impl Fn(Range<usize>) -> BTreeSet<u16>,
     splits: Splits,

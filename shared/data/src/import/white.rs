@@ -9,6 +9,7 @@ use crate::observer::Step;
 use crate::sources::loaded::Remark;
 use crate::sources::names::ends_in;
 use crate::sources::note::note;
+use crate::sources::scan::Entry;
 use crate::sources::source::Source;
 use imgcalc_codec::image_file::white_for;
 use rayon::prelude::*;
@@ -25,13 +26,7 @@ impl Job<'_> {
             let mut tried = plan.ids().take(TRIED).filter(|&(part, index)| {
                 !ends_in(&self.source.candidate(part, index).name, &["jpg", "jpeg"])
             });
-            // Colours that use all 16 bits have one scale anyway.
-            let needs_one = |image: Decoded| {
-                image
-                    .brightest
-                    .is_some_and(|level| image.picture.channels == 1 || white_for(level) < u16::MAX)
-            };
-            if !tried.any(|id| decoded(self.source, id).is_some_and(needs_one)) {
+            if !tried.any(|id| decoded(self.source, id).is_some_and(|image| needs_one(&image))) {
                 let written = self.write(plan)?;
                 if !written
                     .manifest
@@ -64,7 +59,7 @@ impl Job<'_> {
             if white < u16::MAX {
                 let brightest = self.readers.install(|| {
                     some.par_iter()
-                        .filter_map(|&id| decoded(source, id)?.brightest)
+                        .filter_map(|&id| decoded(source, id)?.bright)
                         .max()
                 });
                 white = white.max(white_for(brightest.unwrap_or(0)));
@@ -77,4 +72,28 @@ impl Job<'_> {
 
 fn decoded(source: &Source, (part, index): Id) -> Option<Decoded> {
     image_file::decode(&source.pixels.file(part, index)?, None, None).ok()
+}
+
+/// The same white for the loose files of a source. `None` unless the first few show that they need one.
+pub fn white_of_files(files: &[Entry]) -> Option<NonZeroU16> {
+    let decoded = |file: &Entry| {
+        let bytes = (!ends_in(&file.name, &["jpg", "jpeg"]))
+            .then(|| file.blob.read(image_file::FILE_BYTES_MAX).ok())??;
+        image_file::decode(&bytes, None, None).ok()
+    };
+    let mut tried = files
+        .iter()
+        .step_by(files.len().div_ceil(TRIED).max(1))
+        .filter_map(decoded);
+    tried.find(needs_one)?;
+    NonZeroU16::new(white_for(
+        files.par_iter().filter_map(|file| decoded(file)?.bright).max()?,
+    ))
+}
+
+/// Colours that use all 16 bits have one scale anyway.
+fn needs_one(image: &Decoded) -> bool {
+    image
+        .bright
+        .is_some_and(|level| image.picture.channels == 1 || white_for(level) < u16::MAX)
 }

@@ -8,7 +8,6 @@ use crate::sources::note::shown;
 use crate::sources::text;
 use anyhow::{Context, bail, ensure};
 use csv::StringRecord;
-use imgcalc_program::note;
 use imgcalc_shared::dataset::CLASSES_MAX;
 use serde::{Deserialize, de};
 use serde_json::Value;
@@ -45,17 +44,11 @@ enum Numbering {
 
 /// The names in a file.
 pub fn read(path: &Path) -> anyhow::Result<ClassNames> {
-    let (text, encoding) = text::decoded("it", local_files::read(path, BYTES_MAX)?)?;
-    let names = parse(&text, &path.to_string_lossy())?;
-    if encoding == encoding_rs::WINDOWS_1252 {
-        note!(
-            "warning: the class names are not UTF-8, and were read as Windows-1252; if they look wrong, save them as UTF-8"
-        );
-    }
-    Ok(names)
+    let (text, _) = text::decoded("it", local_files::read(path, BYTES_MAX)?)?;
+    parse(&text, &path.to_string_lossy())
 }
 
-/// The text of a model's file with this name, in any usual encoding.
+/// The text of a model's file with this name.
 pub fn decoded(name: &str, bytes: Vec<u8>) -> anyhow::Result<String> {
     Ok(text::decoded(name, bytes)?.0)
 }

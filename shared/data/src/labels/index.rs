@@ -2,7 +2,7 @@
 //! with the folders of another machine before it.
 
 use crate::sources::names::{
-    components, folded, is_number, joined, without_extension, without_zero_fraction,
+    components, folded, is_number, joined, last, without_extension, without_zero_fraction,
 };
 use crate::sources::scan::Entry;
 use crate::sources::source::Part;
@@ -96,6 +96,14 @@ impl<'a> Index<'a> {
     pub(super) fn find(&self, name: &str, scope: Scope<'_>) -> Match {
         let name = folded(&printable(without_zero_fraction(name).replace('\\', "/")));
         let found = self.find_plain(&name, scope);
+        // Label Studio puts eight hexadecimal digits before the name of an upload.
+        if found == Match::Missing
+            && name.contains("/upload/")
+            && let Some((digits, own)) = last(&name).split_once('-')
+            && digits.len() == 8
+        {
+            return self.find(own, scope);
+        }
         if found != Match::Missing || !name.contains('%') {
             return found;
         }

@@ -5,10 +5,13 @@
 //! pets/{train,val}/{cat,dog}    splits, then classes
 //! pets/{cat,dog}/{train,val}    classes, then splits
 //! pets/images/{cat,dog}         a folder above the classes
+//! places/{a/airfield,b/barn}    initials above the classes
 //! ```
 
 use super::doubts::are_parts;
-use crate::sources::names::{components, folder_of, split_in, split_of, split_word, words};
+use crate::sources::names::{
+    components, folder_of, is_number, last, split_in, split_of, split_word, without_extension, words,
+};
 use crate::sources::scan::Entry;
 use crate::sources::source::Part;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,13 +59,21 @@ impl Layout {
 
 /// Interprets the folders and containers of images. `class_level` counts from 1.
 pub(super) fn of_images(images: &[Entry], class_level: Option<u8>) -> Layout {
-    let folders = BTreeSet::from_iter(images.iter().map(|image| folder_of(image.path())));
-    let names = Vec::from_iter(folders.iter().map(|folder| components(folder)));
-    let layout = of(
+    let mut folders: BTreeMap<&str, usize> = BTreeMap::new();
+    images
+        .iter()
+        .for_each(|image| *folders.entry(folder_of(image.path())).or_default() += 1);
+    let names = Vec::from_iter(folders.keys().map(|folder| components(folder)));
+    let mut layout = of(
         &names,
         class_level.map(|level| usize::from(level.saturating_sub(1))),
     );
-    let roles = BTreeMap::from_iter(folders.into_iter().zip(&layout.roles));
+    if class_level.is_none()
+        && let Some(deeper) = without_strays(&layout, &names, &Vec::from_iter(folders.values().copied()))
+    {
+        layout = deeper;
+    }
+    let roles = BTreeMap::from_iter(folders.into_keys().zip(&layout.roles));
     let by_container = images.iter().any(|image| image.part.is_some());
     // `images.zip` beside `test.zip` holds the training images.
     let has_rest = layout.is_divided || !images.iter().any(|image| image.part == Some(Part::Main));
@@ -78,6 +89,72 @@ pub(super) fn of_images(images: &[Entry], class_level: Option<u8>) -> Layout {
         is_divided: layout.is_divided || by_container,
         ..layout
     }
+}
+
+/// The layout if nearly all images lie in the subfolders of one seeming class, and the rest are strays such as an overview.
+fn without_strays(layout: &Layout, folders: &[Vec<&str>], counts: &[usize]) -> Option<Layout> {
+    /// More images in other folders could be a rare class.
+    const BESIDE_MAX: usize = 3;
+    let images = |is: &dyn Fn(&Role) -> bool| -> usize {
+        let folders = layout.roles.iter().zip(counts);
+        folders.filter(|(role, _)| is(role)).map(|(_, count)| count).sum()
+    };
+    let classes = layout.classes();
+    let mut with_subfolders = classes.iter().filter(|(_, inside)| inside.len() > 1);
+    let (&main, _) = with_subfolders
+        .next()
+        .filter(|_| with_subfolders.next().is_none())?;
+    let is_kept = |role: &Role| role.class.as_deref() == Some(main) && role.inside.is_some();
+    let (all, beside) = (
+        images(&|_| true),
+        images(&|role| role.class.as_deref().is_some_and(|class| class != main)),
+    );
+    if beside > BESIDE_MAX.min(all / 20)
+        || 4 * images(&is_kept) <= 3 * all
+        || layout.roles.iter().all(is_kept)
+    {
+        return None;
+    }
+    let kept = folders
+        .iter()
+        .zip(&layout.roles)
+        .filter(|(_, role)| is_kept(role));
+    let mut deeper = of(&Vec::from_iter(kept.map(|(names, _)| names.clone())), None);
+    let stray = Role {
+        part: Some(Part::Main).filter(|_| !deeper.is_divided),
+        class: None,
+        inside: None,
+    };
+    let mut roles = std::mem::take(&mut deeper.roles).into_iter();
+    deeper.roles = layout
+        .roles
+        .iter()
+        .map(|role| {
+            if is_kept(role) {
+                roles.next()
+            } else {
+                Some(stray.clone())
+            }
+        })
+        .collect::<Option<_>>()?;
+    Some(deeper)
+}
+
+/// Whether the folders at a level are only the first letters of those in them.
+fn are_initials(folders: &[Vec<&str>], level: usize) -> bool {
+    let mut below = folders
+        .iter()
+        .filter_map(|names| names.get(level..))
+        .filter(|names| !names.is_empty())
+        .peekable();
+    below.peek().is_some() && below.all(|names| matches!(names, [letter, word, ..] if letter.len() == 1 && word.len() > 2 && word.starts_with(letter) && !is_number(letter)))
+}
+
+/// The class in a name such as `cat.12.jpg` or `great_dane_7.jpg`.
+pub(super) fn class_in_name(path: &str) -> Option<&str> {
+    let stem = without_extension(last(path));
+    let class = stem.trim_end_matches(|letter: char| letter.is_ascii_digit() || " ._-()".contains(letter));
+    (!class.is_empty() && class != stem).then_some(class)
 }
 
 /// Interprets folders. Each is given as a list of path components.
@@ -104,7 +181,20 @@ fn of(folders: &[Vec<&str>], class_level: Option<usize>) -> Layout {
     if let Some(found) = splits_at(folders, level + 1).filter(|_| splits.is_empty() && inside) {
         splits = assign(folders, level + 1, found, &mut parts);
     }
+    let has_initials = class_level.is_none() && are_initials(folders, level);
+    if has_initials {
+        above.push("folders of one letter".into());
+        level += 1;
+    }
     let role = |(names, part): (&Vec<&str>, Option<Part>)| {
+        // Places365 has the classes `arena/hockey` and `arena/rodeo`.
+        if has_initials && names.len() > level {
+            return Role {
+                part,
+                class: Some(names[level..].join("/").into()),
+                inside: None,
+            };
+        }
         let [class, inside] = [level, level + 1].map(|level| names.get(level).map(|&name| name.into()));
         Role { part, class, inside }
     };

@@ -7,7 +7,7 @@ use crate::sources::budget::Budget;
 use crate::sources::classes::check_class;
 use crate::sources::containers::{self, Rows, Spool, shards};
 use crate::sources::idx;
-use crate::sources::note::Findings;
+use crate::sources::note::{Findings, PARTLY_READ};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Source, readers};
@@ -35,9 +35,43 @@ pub fn open_source(
         "a limit of 0 leaves no images; use at least 1"
     );
     let shown = crate::base::without_secret_in_url(&imgcalc_program::printable_path(&options.source));
-    let source = open(options, base, is_dry, observer).with_context(|| format!("cannot import {shown}"))?;
+    let open = |options: &Options| {
+        open(options, base.clone(), is_dry, observer).with_context(|| format!("cannot import {shown}"))
+    };
+    let mut source = open(options);
+    if source.as_ref().map_or_else(
+        |error| format!("{error:#}").contains(PARTLY_READ),
+        is_unfair_sample,
+    ) {
+        source = open(&Options {
+            sample: None,
+            ..options.clone()
+        });
+    }
+    let source = source?;
     source.classes.iter().try_for_each(|class| check_class(class))?;
     Ok(source)
+}
+
+/// Whether only the starts of shards were read, although their images are sorted by class. Further classes may follow.
+fn is_unfair_sample(source: &Source) -> bool {
+    /// In shuffled shards, a run of one class is hardly ever so long on average.
+    const RUN_IMAGES_MAX: usize = 20;
+    let images = &source.candidates[0];
+    let runs = images.chunk_by(|one, next| one.label == next.label).count();
+    let shards = images
+        .chunk_by(|one, next| one.name.split_once(".tar").unzip().0 == next.name.split_once(".tar").unzip().0)
+        .count();
+    // Evenly spaced shards reach every class if each class fills several.
+    source
+        .findings
+        .warnings
+        .0
+        .iter()
+        .any(|note| note.what == PARTLY_READ)
+        && source.classes != [UNLABELLED]
+        && images.len() > RUN_IMAGES_MAX * runs
+        && shards < 8 * source.classes.len()
 }
 
 fn open(

@@ -66,6 +66,11 @@ pub(super) fn open(
             role.class = None;
         }
     }
+    if choice.classes_in_names {
+        for (role, image) in layout.roles.iter_mut().zip(&scan.images) {
+            role.class = layout::class_in_name(image.path()).map(Into::into);
+        }
+    }
     if coco::rows::are_meant(&rows, options) {
         return coco::rows::open(&scan, &rows, &positions, &layout, options, findings);
     }
@@ -128,6 +133,19 @@ pub(super) fn open(
         listing(&scan, tables, &index, &layout, options, &mut spellings, findings)?
     };
     spellings.report(findings);
+    if !choice.none && layout.classes().len() < 2 && listing.of_classes.is_empty() {
+        let in_names = BTreeSet::from_iter(
+            scan.images
+                .iter()
+                .filter_map(|image| layout::class_in_name(image.path())),
+        );
+        if (2..=scan.images.len() / 2).contains(&in_names.len()) {
+            findings.notes.add_all(
+                "classes that the file names suggest; --classes-in-names takes them",
+                in_names,
+            );
+        }
+    }
     let mut meanings = if choice.none {
         unlabelled(&layout, &listing, options.keeps_splits)
     } else {
@@ -231,7 +249,7 @@ fn listing(
         let table = if is_sample || number >= TABLES_MAX {
             Ok(None)
         } else {
-            Table::read(file, index, choice, &scan.budget, findings)
+            Table::read(file, index, choice, &scan.budget)
         };
         scan.budget.check()?;
         if !matches!(table, Ok(Some(_))) {
@@ -240,6 +258,8 @@ fn listing(
         match table {
             Ok(Some(table)) => tables.push(table),
             Ok(None) if options.wants_only_splits() && choice.files.is_empty() => {}
+            Ok(None)
+                if file.name.ends_with("train_test_split.txt") && tables.iter().any(Table::lists_ids) => {}
             Ok(None) if choice.files.is_empty() => findings.notes.add(UNUSED, &file.name),
             Ok(None) => bail!(
                 "{} names none of the images, such as {}; if it should, choose its column with --file-column",
@@ -249,6 +269,9 @@ fn listing(
             Err(error) if choice.files.is_empty() => refused.push(format!("{error:#}")),
             Err(error) => return Err(error),
         }
+    }
+    for table in &mut tables {
+        table.join_splits_by_id(&scan.texts, &scan.budget)?;
     }
     let known = layout.classes();
     let listing = Listing::of(

@@ -23,7 +23,6 @@ use crate::sources::budget::{Budget, CELL_BYTES};
 use crate::sources::cells::Cells;
 use crate::sources::containers::{self, Rows};
 use crate::sources::names::{self, ends_in, folder_of, last, split_in};
-use crate::sources::note::Findings;
 use crate::sources::options::Labels;
 use crate::sources::scan::Entry;
 use crate::sources::source::Part;
@@ -51,7 +50,6 @@ impl Table {
         index: &Index<'_>,
         choice: &Labels,
         budget: &Budget,
-        findings: &mut Findings,
     ) -> anyhow::Result<Option<Table>> {
         let part = split_in(last(&file.name));
         let folder = folder_of(file.path());
@@ -60,22 +58,17 @@ impl Table {
             folder,
             part: part.or_else(home),
         };
-        let (cells, encoding) = if ends_in(&file.name, &["parquet", "pq"]) {
-            let cells = containers::table_of(file, budget);
-            (
-                cells.map_err(|error| error.context(format!("{} cannot be read", file.name)))?,
-                None,
-            )
+        let cells = if ends_in(&file.name, &["parquet", "pq"]) {
+            containers::table_of(file, budget)
+                .map_err(|error| error.context(format!("{} cannot be read", file.name)))?
         } else {
-            let (text, encoding) = text::read(file, BYTES_MAX, budget)?;
-            let is_json = ends_in(&file.name, &["json", "jsonl", "ndjson", "jsonl.gz"]);
-            let cells = if is_json {
+            let (text, _) = text::read(file, BYTES_MAX, budget)?;
+            if ends_in(&file.name, &["json", "jsonl", "ndjson", "jsonl.gz"]) {
                 json::cells(&file.name, &text, budget)?
             } else {
                 budget.take_memory(&file.name, delimited::memory(&text))?;
                 Some(delimited::cells(&text, index, scope))
-            };
-            (cells, Some(encoding))
+            }
         };
         let Some(cells) = cells else { return Ok(None) };
         anyhow::ensure!(
@@ -86,10 +79,32 @@ impl Table {
         // Each column is looked up in each row, however short that is.
         budget.check_memory(&file.name, (cells.width() * cells.rows.len()) as u64 * CELL_BYTES)?;
         let table = link::link(&file.name, cells, index, scope, choice)?;
-        if let (Some(_), Some(encoding)) = (&table, encoding) {
-            text::note_guess(&file.name, encoding, findings);
-        }
         Ok(table.map(|table| Table { part, ..table }))
+    }
+
+    pub(super) fn lists_ids(&self) -> bool {
+        last(&self.name) == "images.txt" && self.cells.files == Some(1)
+    }
+
+    /// CUB and NABirds list an id for each path in `images.txt`, and say in another file which ids are for training.
+    pub(super) fn join_splits_by_id(&mut self, texts: &[Entry], budget: &Budget) -> anyhow::Result<()> {
+        let name = names::joined([folder_of(&self.name), "train_test_split.txt"]);
+        let Some(file) = texts.iter().find(|file| self.lists_ids() && file.name == name) else {
+            return Ok(());
+        };
+        let (text, _) = text::read(file, BYTES_MAX, budget)?;
+        let flags = std::collections::HashMap::<&str, &str>::from_iter(
+            text.lines().filter_map(|line| line.trim().split_once(' ')),
+        );
+        for row in &mut self.cells.rows {
+            *row = [flags.get(&row[0]).copied(), row.get(1)]
+                .map(Option::unwrap_or_default)
+                .iter()
+                .collect();
+        }
+        self.cells.headings = vec!["is_training_image".into(), "file".into()];
+        self.name = name;
+        Ok(())
     }
 
     /// The tables of Parquet files with images. Files with the same columns give one table. `position` turns the number of an

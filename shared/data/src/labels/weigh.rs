@@ -169,6 +169,20 @@ fn origin<'a>(
             (None, Some(why), _) => bail!(
                 "{why}; name a table with --labels, or the level of the class folders with --class-level"
             ),
+            (None, None, Some(class))
+                if let others = BTreeSet::from_iter(
+                    layout
+                        .roles
+                        .iter()
+                        .filter_map(|role| role.class.as_deref())
+                        .filter(|other| other != class),
+                ) && !others.is_empty() =>
+            {
+                bail!(
+                    "only the class {class:?} has training images, and a net cannot learn those that have none: {}. Move some of their images to the training folder",
+                    listed(others)
+                )
+            }
             (None, None, Some(class)) => bail!(
                 "all its images are in one class, {class:?}, so a net cannot learn anything; import the folder that holds all class \
                  folders, {advice}"

@@ -3,6 +3,7 @@
 use super::source::Shape;
 use crate::dataset::pixels::Image;
 use crate::files::image_file;
+use crate::files::metadata::Metadata;
 use imgcalc_shared::fit::Geometry;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,7 @@ pub(crate) enum Remark {
     Cropped,
     Padded,
     Clipped,
+    MorePictures,
 }
 
 /// Names of the images with each remark.
@@ -43,6 +45,7 @@ impl Remark {
                 "16-bit images that use only 8, 10 or 12 bits, each read with a scale of its own"
             }
             Remark::Clipped => "16-bit images with levels above the white, which all become white",
+            Remark::MorePictures => "files of which only the first page, frame or set of bands is imported",
             Remark::Stretched => {
                 "images whose proportions change by a factor of 1.5 or more (--fit crop or --fit pad keeps them)"
             }
@@ -70,9 +73,14 @@ impl Loaded {
             None => decoded.few_bits.then_some(Remark::FewBits),
         });
         remarks.extend(distortion(source_size, shape));
-        // The readers of a pixel object stretch its files, and know no white.
+        remarks.extend(
+            Metadata::of(&file)
+                .has_more_pictures
+                .then_some(Remark::MorePictures),
+        );
+        // The readers of a pixel object stretch its files, know no white, and read only the usual tag of a rotation.
         let is_whole = shape.fit.is_whole(source_size, shape.size);
-        let image = if is_whole && levels.is_none() {
+        let image = if is_whole && levels.is_none() && !decoded.is_oddly_turned {
             Image::smaller(file, decoded)
         } else {
             Image::Pixels(decoded.picture.samples)

@@ -139,6 +139,9 @@ pub struct Labels {
     /// Whether YOLO's or Pascal VOC's boxes are read even if folders or tables give classes.
     #[serde(default)]
     pub boxes: bool,
+    /// Whether each image's class is the start of its file name, as in `cat.12.jpg`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub classes_in_names: bool,
     /// Whether the images get no labels, whatever the source says.
     pub none: bool,
 }

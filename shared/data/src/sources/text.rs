@@ -1,11 +1,10 @@
-//! Reads text files in the encodings that spreadsheets and editors save.
+//! Reads text files: UTF-8, or UTF-16 with a byte order mark. Bytes do not show any other encoding, so those are refused.
 
 use super::budget::Budget;
 use super::names::ends_in;
-use super::note::Findings;
 use super::scan::Entry;
-use anyhow::{Context, anyhow, ensure};
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use anyhow::{Context, anyhow, bail, ensure};
+use encoding_rs::{Encoding, UTF_8, UTF_16LE};
 use std::io::Read;
 
 /// Takes twice the length of the text from the budget: once more for what is made of it.
@@ -40,33 +39,19 @@ pub fn decoded(name: &str, bytes: Vec<u8>) -> anyhow::Result<(String, &'static E
         !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"\xD0\xCF\x11\xE0"),
         "{name} is a spreadsheet or an archive, whatever its name says; save it as CSV"
     );
-    ensure!(
-        !bytes.starts_with(b"\xFF\xFE\0\0") && !bytes.starts_with(b"\0\0\xFE\xFF"),
-        "{name} is UTF-32; save it as UTF-8"
-    );
-    let encoding = match marked(&bytes) {
-        Some(encoding) => encoding,
-        None => match String::from_utf8(bytes) {
-            Ok(text) => return Ok((text, UTF_8)),
-            Err(error) => return Ok((WINDOWS_1252.decode(error.as_bytes()).0.into(), WINDOWS_1252)),
-        },
-    };
-    let (text, _, is_damaged) = encoding.decode(&bytes);
-    ensure!(
-        !is_damaged,
-        "{name} starts like {}, but is not valid; save it as UTF-8",
-        encoding.name()
-    );
-    Ok((text.into(), encoding))
-}
-
-/// The encoding that the first bytes show.
-fn marked(bytes: &[u8]) -> Option<&'static Encoding> {
-    match (Encoding::for_bom(bytes), bytes) {
-        (None, [1..=255, 0, _, 0, ..]) => Some(UTF_16LE),
-        (None, [0, 1..=255, 0, ..]) => Some(UTF_16BE),
-        (found, _) => found.map(|(encoding, _)| encoding),
+    let (text, encoding, is_damaged) = UTF_8.decode(&bytes);
+    if let Some(at) =
+        text.find(|letter| letter == '\0' || is_damaged && letter == char::REPLACEMENT_CHARACTER)
+    {
+        let line = 1 + count(&text[..at], b"\n");
+        let what = if text[at..].starts_with('\0') {
+            "a NUL character, as UTF-32 and unmarked UTF-16 have"
+        } else {
+            "a character that is not UTF-8"
+        };
+        bail!("{name} has {what}, in line {line}; save it as UTF-8, which Excel calls \"CSV UTF-8\"");
     }
+    Ok((text.into_owned(), encoding))
 }
 
 /// The text in the first bytes of a file, to tell its kind. Empty if it is no text.
@@ -79,7 +64,7 @@ pub(crate) fn start(file: &Entry, bytes_max: u64) -> std::io::Result<String> {
             .take(bytes_max)
             .read_to_end(&mut bytes);
     }
-    let text = marked(&bytes).unwrap_or(UTF_8).decode(&bytes).0;
+    let text = UTF_8.decode(&bytes).0;
     Ok(if text.contains('\0') {
         String::new()
     } else {
@@ -87,12 +72,10 @@ pub(crate) fn start(file: &Entry, bytes_max: u64) -> std::io::Result<String> {
     })
 }
 
-/// A text in the encoding that [`read`] has found. Windows-1252 gives back the bytes of any other legacy encoding too.
+/// A text in the encoding that [`read`] has found.
 pub fn encoded(text: String, encoding: &'static Encoding) -> Vec<u8> {
     if encoding == UTF_8 {
         text.into()
-    } else if encoding == WINDOWS_1252 {
-        encoding.encode(&text).0.into()
     } else {
         let bytes = if encoding == UTF_16LE {
             u16::to_le_bytes
@@ -104,15 +87,6 @@ pub fn encoded(text: String, encoding: &'static Encoding) -> Vec<u8> {
             .chain(text.encode_utf16())
             .flat_map(bytes)
             .collect()
-    }
-}
-
-/// Bytes do not show which legacy encoding they are in.
-pub(crate) fn note_guess(name: &str, encoding: &'static Encoding, findings: &mut Findings) {
-    if encoding == WINDOWS_1252 {
-        let what =
-            "files that are not UTF-8 and were read as Windows-1252; if names look wrong, save them as UTF-8";
-        findings.warnings.add(what, name);
     }
 }
 

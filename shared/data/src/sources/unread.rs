@@ -79,6 +79,13 @@ fn advice(name: &str) -> Option<String> {
     Some(format!("{form} cannot be read; {advice}"))
 }
 
+/// Whether a note counts files whose images the import could not read. Tables of labels hold none.
+pub(crate) fn is_about_images(what: &str) -> bool {
+    let holds_images = |form: &str| !form.starts_with("spreadsheets") && !form.starts_with("XML");
+    what.split_once(" cannot be read; ")
+        .is_some_and(|(form, _)| holds_images(form) && FORMS.iter().any(|known| known.1 == form))
+}
+
 pub(crate) fn is_known(name: &str) -> bool {
     advice(name).is_some()
 }

@@ -1,7 +1,10 @@
 //! Checks that all objects of a dataset in a base are intact.
 
 use super::check;
+use crate::Lacking;
 use crate::dataset::{self, Snapshot, append, columns};
+use crate::sources::loaded::Remark;
+use crate::sources::unread;
 use crate::{Base, Observer};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
@@ -31,6 +34,8 @@ pub struct Verified {
     pub images: u64,
     /// Files of the sources that are not in the dataset. [`verify`] counts those of imports; a conversion has its own count.
     pub skipped: u64,
+    /// Files with images that an import cannot read: videos and other such forms, and the further pages of an image file.
+    pub unread: u64,
     /// Usable images of the sources that are not in the dataset, such as those beyond a limit. Imports before 0.7.0 did not count them.
     pub not_imported: u64,
     /// Whether only the start of a source's shards was read, so that it has further images.
@@ -38,8 +43,11 @@ pub struct Verified {
     pub parts: Vec<dataset::Part>,
     /// The formats that the user keeps.
     pub kept: Vec<Format>,
-    /// Whether something is damaged that this base alone cannot make again, or cannot be checked.
+    /// Whether [`Verified::lacking`] gives a reason to keep the source.
     pub needs_originals: bool,
+    /// Whether something is damaged that this base alone cannot make again, or cannot be checked.
+    #[serde(skip)]
+    is_beyond_repair: bool,
     /// Images that a release without records appended after the dataset got one. They are not part of it.
     pub unrecorded: Vec<String>,
 }
@@ -102,21 +110,42 @@ pub(super) fn snapshot(
         version: dataset.version,
         images: dataset::count_images(&parts),
         skipped: parts.iter().map(|part| part.skipped_count).sum(),
+        unread: (parts.iter().flat_map(|part| &part.notes))
+            .filter(|note| note.what == Remark::MorePictures.what() || unread::is_about_images(&note.what))
+            .map(|note| note.count)
+            .sum(),
         not_imported: notes(crate::import::NOT_IMPORTED).map(|note| note.count).sum(),
         is_partly_read: notes(crate::sources::note::PARTLY_READ).next().is_some(),
         parts: dataset.record.parts.clone(),
         kept: dataset.record.formats.iter().copied().collect(),
         needs_originals: false,
+        is_beyond_repair: false,
         unrecorded,
     };
     for part in &parts {
         append::labels_in(&parts[0], part)?;
         verified.add(base, part, dataset.needs_pixels(&part.digest), scope, observer)?;
     }
-    Ok(verified)
+    Ok(verified.with_skipped(0))
 }
 
 impl Verified {
+    /// Counts further files that the dataset lacks.
+    pub fn with_skipped(mut self, files: u64) -> Verified {
+        self.skipped += files;
+        self.needs_originals = self.lacking().why_keep().is_some();
+        self
+    }
+
+    pub fn lacking(&self) -> Lacking {
+        Lacking {
+            is_damaged: self.is_beyond_repair,
+            is_partly_read: self.is_partly_read,
+            images: self.not_imported,
+            files: self.skipped + self.unread,
+        }
+    }
+
     fn add(
         &mut self,
         base: &Base,
@@ -140,7 +169,7 @@ impl Verified {
             found.damaged.push(format!("there is no {key} in {}", base.url()));
         }
         let repairable = if has_pixels { found.damaged_columns } else { 0 };
-        self.needs_originals |= found.damaged.len() as u64 > repairable || !found.newer.is_empty();
+        self.is_beyond_repair |= found.damaged.len() as u64 > repairable || !found.newer.is_empty();
         self.objects += found.objects + 1;
         self.bytes += found.bytes + part.to_bytes().len() as u64;
         self.damaged.extend(found.damaged);

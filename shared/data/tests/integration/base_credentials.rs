@@ -385,3 +385,29 @@ fn a_directory_bucket_is_known_by_its_name() {
         );
     }
 }
+
+#[test]
+fn the_hidden_folders_of_a_directory_bucket_are_found_without_listing_its_objects() {
+    let store = Scripted::start(|head| {
+        if !head.contains("delimiter=%2F") || head.contains("prefix=x%2F.") {
+            return refusal("400 Bad Request", "InvalidRequest", "");
+        }
+        let folders = [".a.csv.imgcalc", "photos"]
+            .map(|name| format!("<CommonPrefixes><Prefix>x/{name}/</Prefix></CommonPrefixes>"));
+        format!(
+            "200 OK\n\n<ListBucketResult>{}</ListBucketResult>",
+            folders.concat()
+        )
+    });
+    let settings = offline(&[
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "hush"),
+        ("AWS_REGION", "us-west-2"),
+        ("AWS_ENDPOINT", &format!("http://{}", store.address)),
+    ]);
+    let base = Base::open_with("s3://a--usw2-az1--x-s3/x", &settings, impatient()).unwrap();
+    assert_eq!(
+        Vec::from_iter(base.list_hidden_folders().unwrap()),
+        [".a.csv.imgcalc"]
+    );
+}

@@ -102,26 +102,28 @@ fn every_form_of_a_table_gives_the_same_labels() {
 }
 
 #[test]
-fn every_encoding_gives_the_same_classes() {
+fn a_marked_encoding_gives_the_same_classes_and_any_other_is_refused() {
     let text = table("file\tlabel\r\n", "N.png\tCé\r\n");
     let units = |start: &str, bytes: fn(u16) -> [u8; 2]| {
         Vec::from_iter(format!("{start}{text}").encode_utf16().flat_map(bytes))
     };
+    let classes = "dogé dogé dogé caté caté caté";
     let cases = [
-        (units("\u{feff}", u16::to_le_bytes), ""),
-        (units("\u{feff}", u16::to_be_bytes), ""),
-        (units("", u16::to_le_bytes), ""),
+        (units("\u{feff}", u16::to_le_bytes), classes, ""),
+        (units("\u{feff}", u16::to_be_bytes), classes, ""),
+        (units("", u16::to_le_bytes), "refused", "a NUL character"),
+        (text.replacen("é", "\0", 1).into(), "refused", "a NUL character"),
         (
             text.chars().map(|letter| letter as u8).collect(),
-            "!files that are not UTF-8",
+            "refused",
+            "not UTF-8, in line 2",
         ),
     ];
-    assert_none(cases.iter().map(|(bytes, said)| {
-        (
-            &bytes[..4],
-            check("labels.txt", bytes, "", "dogé dogé dogé caté caté caté", said),
-        )
-    }));
+    assert_none(
+        cases
+            .iter()
+            .map(|(bytes, expected, said)| (&bytes[..4], check("labels.txt", bytes, "", expected, said))),
+    );
 }
 
 #[test]

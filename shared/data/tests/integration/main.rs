@@ -22,6 +22,7 @@ mod data_idx;
 mod data_import;
 mod data_joined;
 mod data_kept_splits;
+mod data_layouts;
 mod data_loader;
 mod data_meaning;
 mod data_near_duplicates;

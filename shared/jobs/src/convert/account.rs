@@ -4,6 +4,7 @@ use super::Conversion;
 use super::inventory::Role;
 use super::plan::Standing;
 use super::receipt::{Loss, Others, Receipt};
+use imgcalc_data::Lacking;
 use imgcalc_data::sources::note::note;
 use imgcalc_data::sources::scan::{CAPTURES, REPLACED};
 use imgcalc_shared::dataset::{Note, Skipped};
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// Maximum number of files that are named for each kind of loss.
 const EXAMPLES_MAX: usize = 20;
-pub(super) const KEEPS_THE_OLD: &str = "the dataset has another image or other labels under its name, and keeps those; rename the file, or convert to another --name";
+pub(super) const KEEPS_THE_OLD: &str = "the dataset has another image under its name, or other labels for it, and keeps those; rename a new image, or convert to another --name";
 
 /// The field names are part of the public interface.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -46,7 +47,15 @@ pub struct Account {
 impl Account {
     /// Whether every file has a right result.
     pub fn is_whole(&self) -> bool {
-        self.missing.is_empty() && self.damaged.is_empty()
+        self.lacking().why_keep().is_none()
+    }
+
+    pub fn lacking(&self) -> Lacking {
+        Lacking {
+            is_damaged: !self.damaged.is_empty(),
+            files: self.missing.len() as u64,
+            ..Lacking::default()
+        }
     }
 
     pub(super) fn miss(&mut self, name: &str, reason: impl Into<String>) {
@@ -125,6 +134,13 @@ impl Conversion {
     pub(super) fn completed(&self, mut account: Account) -> Account {
         let inventory = &self.input.inventory;
         account.missing.extend(inventory.skipped.iter().cloned());
+        let stale = self
+            .departed()
+            .filter(|old| self.moves().from.contains(&old.source.name));
+        account.damaged.extend(stale.map(|old| Skipped {
+            name: self.target.key(&old.results[0].name),
+            reason: "its image has moved to another folder; run the conversion again".into(),
+        }));
         account.missing.sort_by(|one, other| one.name.cmp(&other.name));
         account.others.ignored += inventory.residue.len() as u64;
         let Others {

@@ -216,15 +216,15 @@ fn inferred(name: &str, bytes: u64, done: &Tally, extension: Option<&str>, targe
 
 /// Checks a dataset of any origin. If a conversion has made it, the files that this has left out count as skipped.
 pub fn verify_dataset(base: &Base, name: &str, observer: &dyn Observer) -> Result<Verified, Failure> {
-    let mut verified = imgcalc_data::verify(base, name, observer)?;
+    let verified = imgcalc_data::verify(base, name, observer)?;
     let first = &verified.parts[0];
     let manifest = dataset::load_manifest(base, &first.digest)?;
-    verified.skipped += left_out(base, &first.name, &manifest).map_err(|error| {
+    let files = left_out(base, &first.name, &manifest).map_err(|error| {
         error
             .downcast()
             .unwrap_or_else(|error| Failure::application(format!("{error:#}")))
     })?;
-    Ok(verified)
+    Ok(verified.with_skipped(files))
 }
 
 /// The number of files that a conversion has left out of the dataset with this name and first part.

@@ -27,6 +27,9 @@ impl Conversion {
     /// Reads a file only if its time has changed.
     pub(super) fn standing(&self, member: &Member) -> anyhow::Result<Standing> {
         let is_sample = matches!(member.role, Role::Sample(..));
+        if self.moves().relabelled.contains(&member.name) {
+            return Ok(Standing::Changed);
+        }
         if is_sample && !self.history.is_stored(&self.state, &member.name)? {
             return Ok(Standing::New);
         }
@@ -130,7 +133,10 @@ impl Conversion {
                 self.input.owners.get(result).is_some_and(|&owner| {
                     !has_failed(&self.input.inventory.members[owner]) || !due.is_empty()
                 });
-            is_mistakable || is_taken || !self.target.listed.contains_key(result)
+            is_mistakable
+                || is_taken
+                || self.moves().from.contains(&old.source.name)
+                || !self.target.listed.contains_key(result)
         };
         let retired = BTreeSet::from_iter(
             self.departed()

@@ -98,11 +98,11 @@ impl Loss {
             Loss::MaskSize => "masks and arrays that are copied as they are, and so keep the source's size",
             Loss::MaskDetail => "masks that shrink, so that dots and thin lines may vanish",
             Loss::Rotation => {
-                "images that are turned upright by their EXIF rotation; labels and masks are taken to be upright already"
+                "images that are turned upright by their recorded rotation; labels and masks are taken to be upright already"
             }
             Loss::MaskPadding => "masks that get the value 0 where their images are padded",
             Loss::Depth => {
-                "images that are cut to 8 bits, which takes most of the contrast if their levels lie close together; unless the build or --white gives a white, grey ones also lose their brightness relative to each other"
+                "images that are cut to 8 bits, which takes most of the contrast if their levels lie close together"
             }
             Loss::Transparency => "images that lose their alpha channel",
             Loss::Profile => "images that lose their colour profile",

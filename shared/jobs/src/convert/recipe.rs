@@ -102,7 +102,12 @@ impl Recipe {
         })
     }
 
-    /// Gives all 16-bit images one white. Otherwise, a build that had none leaves each grey image its own.
+    /// Whether neither the build nor the user has said which level of 16-bit images is white.
+    pub(super) fn lacks_white(&self) -> bool {
+        self.model.is_none() && self.like.fit.white().is_none()
+    }
+
+    /// Gives all 16-bit images one white.
     pub fn set_white(&mut self, white: NonZeroU16) -> anyhow::Result<()> {
         let fit = self.like.fit;
         ensure!(
@@ -252,8 +257,11 @@ impl Converter {
 
     fn fitted(&self, file: &[u8]) -> anyhow::Result<Picture> {
         let Shape { size, fit, channels } = self.shape;
-        Ok(image_file::decode_fitted(file, Some(size), fit, Some(channels))
-            .map_err(Error::msg)?
-            .picture)
+        let decoded = image_file::decode_fitted(file, Some(size), fit, Some(channels)).map_err(Error::msg)?;
+        ensure!(
+            !decoded.few_bits || fit.white().is_some(),
+            "it has 16 bits, and would be scaled unlike other images; convert anew with the level that is white in all, such as --white 4095"
+        );
+        Ok(decoded.picture)
     }
 }

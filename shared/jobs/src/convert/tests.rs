@@ -1,4 +1,5 @@
 mod accounts;
+mod faithful;
 mod joined;
 mod labels;
 mod steps;

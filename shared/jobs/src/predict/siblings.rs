@@ -15,7 +15,7 @@ use anyhow::{Context, ensure};
 use imgcalc_data::Base;
 use imgcalc_data::sources::source::readers;
 use imgcalc_shared::location::Location;
-use imgcalc_store::base::{PageRequest, reach};
+use imgcalc_store::base::reach;
 use rayon::prelude::*;
 use std::collections::{BTreeSet, HashSet};
 use std::os::unix::fs::MetadataExt;
@@ -120,23 +120,13 @@ fn hidden_folders(folder: &Location, stem: &str) -> anyhow::Result<BTreeSet<Stri
         return Ok(found);
     }
     let store = Base::open_existing(&folder.to_string())?;
-    let mut token = None;
-    loop {
-        let page = store.list_page(PageRequest {
-            prefix: ".",
-            token: token.as_deref(),
-            ..PageRequest::default()
-        })?;
-        let names = page
-            .objects
-            .iter()
-            .filter_map(|(key, _)| Some(key.split_once('/')?.0));
-        found.extend(names.filter(|name| stem_of(name).is_some()).map(String::from));
-        token = page.next;
-        if token.is_none() {
-            return Ok(found);
-        }
-    }
+    found.extend(
+        store
+            .list_hidden_folders()?
+            .into_iter()
+            .filter(|name| stem_of(name).is_some()),
+    );
+    Ok(found)
 }
 
 /// `answers` for `.answers.csv.imgcalc` and for `answers/.imgcalc`; `None` if this is no table's hidden folder.

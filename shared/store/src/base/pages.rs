@@ -6,6 +6,7 @@ use imgcalc_shared::location::Cloud;
 use imgcalc_shared::task::Failure;
 use object_store::ObjectMeta;
 use object_store::list::PaginatedListOptions;
+use std::collections::BTreeSet;
 
 /// Which objects to list. Some stores ignore `after` and `objects_max`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,6 +69,50 @@ impl Base {
             objects: page.result.objects.into_iter().filter_map(object).collect(),
             next: page.page_token.filter(|token| !token.is_empty()),
         })
+    }
+
+    /// The names of the top folders that begin with a dot.
+    pub fn list_hidden_folders(&self) -> Result<BTreeSet<String>, Failure> {
+        let mut folders = BTreeSet::new();
+        let Some(remote) = &self.inner.remote else {
+            let keys = self.list_versions("")?.into_iter();
+            folders.extend(keys.filter_map(|(key, _)| Some(key.split_once('/')?.0.to_string())));
+            folders.retain(|name| name.starts_with('.'));
+            return Ok(folders);
+        };
+        // A directory bucket takes only a whole folder as the prefix.
+        let prefix = format!(
+            "{}{}",
+            remote.prefix,
+            if remote.is_directory_bucket { "" } else { "." }
+        );
+        let mut options = PaginatedListOptions {
+            delimiter: Some("/".into()),
+            ..PaginatedListOptions::default()
+        };
+        loop {
+            let list = async || {
+                self.inner.meter.request();
+                remote
+                    .lister
+                    .list_paginated(
+                        Some(&*prefix).filter(|prefix| !prefix.is_empty()),
+                        options.clone(),
+                    )
+                    .await
+            };
+            let page = self.wait(list).map_err(|error| self.failed("list", ".", error))?;
+            let names = page
+                .result
+                .common_prefixes
+                .iter()
+                .filter_map(|folder| folder.filename());
+            folders.extend(names.filter(|name| name.starts_with('.')).map(String::from));
+            options.page_token = page.page_token.filter(|token| !token.is_empty());
+            if options.page_token.is_none() {
+                return Ok(folders);
+            }
+        }
     }
 
     pub(super) fn listed_version(&self, meta: ObjectMeta) -> ObjectVersion {

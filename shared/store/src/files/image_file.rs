@@ -1,6 +1,6 @@
 //! Reads users' image files.
 
-use imgcalc_codec::image_file::{decode_with, read_stored_jpeg};
+use imgcalc_codec::image_file::{decode_with, read_stored};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use std::path::Path;
@@ -33,13 +33,12 @@ pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<
     decode_fitted(file, size, Fit::Stretch, channels)
 }
 
-/// Like [`decode`], for a file that has been accepted before. Earlier releases imported JPEG files whose data ends early, and
-/// their datasets keep those pixels.
+/// Like [`decode`], for a file that a dataset holds; see [`read_stored`].
 pub fn decode_stored(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<Decoded, String> {
-    if is_jpeg(file) {
-        decode_with(read_stored_jpeg, file, size, Fit::Stretch, channels)
-    } else {
+    if is_heic(file) || super::avif::is_avif(file) {
         decode(file, size, channels)
+    } else {
+        decode_with(read_stored, file, size, Fit::Stretch, channels)
     }
 }
 

@@ -5,7 +5,7 @@ use chrono::{FixedOffset, NaiveDateTime};
 use exif::{Exif, In, Tag, Value};
 use image::metadata::Orientation;
 use image::{ImageDecoder, ImageFormat};
-use imgcalc_codec::image_file::decoder_of;
+use imgcalc_codec::image_file::{decoder_of, orientation_of, stated_orientation};
 use imgcalc_native::heic;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
@@ -81,7 +81,7 @@ impl Metadata {
 
     fn read_jpeg(&mut self, file: &[u8]) -> Option<()> {
         let mut rest = file;
-        let mut sides = None;
+        let (mut sides, mut first_exif, mut xmp) = (None, None, None);
         loop {
             rest = &rest[memchr::memchr(0xff, rest)? + 1..];
             let &[marker, high, low] = rest.first_chunk()?;
@@ -94,6 +94,7 @@ impl Metadata {
                 // Only now is the orientation certain.
                 0xda => {
                     self.sides = sides;
+                    self.orientation = Some(stated_orientation(first_exif, xmp));
                     return Some(());
                 }
                 0xc0..=0xc3 | 0xc9..=0xcb => {
@@ -101,10 +102,13 @@ impl Metadata {
                     sides = Some([[c, d], [a, b]].map(|side| u16::from_be_bytes(side).into()));
                 }
                 0xe1 if let Some(exif) = body.strip_prefix(b"Exif\0\0") => {
-                    self.orientation = self.orientation.or(Orientation::from_exif_chunk(exif));
+                    first_exif = first_exif.or(Some(exif));
                     self.read_exif(|reader| reader.read_raw(exif.into()));
                 }
-                0xe1 => self.read_xmp(body),
+                0xe1 => {
+                    xmp = xmp.or(Some(body));
+                    self.read_xmp(body);
+                }
                 0xe2 if body.starts_with(b"ICC_PROFILE") => self.has_profile = true,
                 0xe2..=0xed | 0xfe => self.has_tags = true,
                 _ => {}
@@ -117,6 +121,7 @@ impl Metadata {
         let mut rest = file.get(8..)?;
         self.is_deep = *rest.get(16)? == 16;
         self.has_alpha = rest.get(17)? & 4 != 0;
+        let (mut exif, mut xmp) = (None, None);
         loop {
             let kind = rest.get(4..8)?;
             if kind == b"IDAT" {
@@ -125,17 +130,23 @@ impl Metadata {
             let body = rest.get(8..8 + number(rest, 0)? as usize)?;
             match kind {
                 b"eXIf" => {
-                    // Decoders do not look behind the pixels.
-                    if self.sides.is_none() {
-                        self.orientation = Orientation::from_exif_chunk(body);
-                    }
+                    exif = Some(body);
                     self.read_exif(|reader| reader.read_raw(body.into()));
                 }
                 b"tRNS" => self.has_alpha = true,
                 b"iCCP" => self.has_profile = true,
                 b"acTL" => self.has_more_pictures = number(body, 0)? > 1,
-                b"tEXt" | b"iTXt" | b"zTXt" => self.read_xmp(body),
+                b"tEXt" | b"iTXt" | b"zTXt" => {
+                    // The decoder finds XMP only before the pixels.
+                    xmp = xmp
+                        .or(Some(body)
+                            .filter(|_| self.sides.is_none() && body.starts_with(b"XML:com.adobe.xmp")));
+                    self.read_xmp(body);
+                }
                 _ => {}
+            }
+            if kind != b"IDAT" {
+                self.orientation = Some(stated_orientation(exif, xmp));
             }
             rest = rest.get(12 + body.len()..)?;
         }
@@ -188,7 +199,7 @@ impl Metadata {
         }
         let mut decoder = decoder_of(file, format?).ok()?;
         self.sides = Some(decoder.dimensions().into());
-        self.orientation = decoder.orientation().ok();
+        self.orientation = Some(orientation_of(file, format?, &mut decoder));
         self.has_alpha = decoder.color_type().has_alpha();
         self.has_profile = matches!(decoder.icc_profile(), Ok(Some(_)));
         self.read_xmp(&decoder.xmp_metadata().ok()??);

@@ -116,6 +116,8 @@ pub struct Header<'a> {
     pub(super) log_sum: Option<f32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) capture: Option<Capture>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) lacks_capture: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) dissent: Option<Dissent>,
 }
@@ -251,9 +253,12 @@ impl KeptAnswer {
         self.note("dissent", dissent);
     }
 
-    pub fn note_capture(&mut self, capture: &Capture) {
-        if *capture != Capture::default() {
-            self.note("capture", capture);
+    /// A time or a place that is not wanted is not stored. Only the fact that there is one is.
+    pub fn note_capture(&mut self, capture: &Capture, is_wanted: bool) {
+        match *capture != Capture::default() {
+            true if is_wanted => self.note("capture", capture),
+            true => self.note("lacks_capture", &true),
+            false => {}
         }
     }
 

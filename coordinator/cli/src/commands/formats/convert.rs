@@ -3,7 +3,6 @@
 mod account;
 mod answers;
 mod local;
-mod privacy;
 mod withdraw;
 
 use crate::run::job::{JobArgs, JobSite};
@@ -89,8 +88,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let storage = request.recipe.storage;
     let name = request.name.clone();
     let source = request.source.clone();
-    privacy::create_like(&source, &arguments.out)?;
     let out = block_in_place(|| Base::open(&arguments.out))?;
+    let request = block_in_place(|| request.with_one_white(&out))?;
     let Some(summary) = arguments
         .convert(request, out.clone(), &view.build.name, site)
         .await?
@@ -104,6 +103,11 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         account,
         ..
     } = &summary;
+    let [before, after] = [new.source_bytes + earlier.source_bytes, new.bytes + earlier.bytes];
+    if after > before && !arguments.is_for_students(&view) {
+        let [before, after] = [before, after].map(|bytes| imgcalc_client::units::bytes(bytes as f64));
+        note!("warning: the result takes {after}, which is more than the {before} of the source's images");
+    }
     let value = json!({
         "complete": true, "storage": storage, "out": out.url(), "name": storage.format().map(|_| &name),
         "new": new, "earlier": earlier, "changed": account.changed, "account": account,
@@ -120,12 +124,14 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .output
         .print(&value, |_| account::of_run(storage, out.url(), &summary, &lines))?;
     ensure!(summary.has_images(), "there is no usable image");
-    ensure!(
-        account.missing.is_empty() || arguments.is_for_students(&view),
-        "keep the source: {} of its {} files are missing from the result. Mend them or move them out of it, and run the same command again",
-        account.missing.len(),
-        account.files
-    );
+    if let Some(why) = account.lacking().why_keep()
+        && !arguments.is_for_students(&view)
+    {
+        anyhow::bail!(
+            "keep the source: {why}. {}, and run the same command again",
+            remedy(account)
+        );
+    }
     Ok(())
 }
 
@@ -143,6 +149,14 @@ fn warn(warnings: &[String]) {
     warnings
         .iter()
         .for_each(|warning| note!("warning: {}", printable(warning)));
+}
+
+fn remedy(account: &imgcalc_jobs::convert::Account) -> &'static str {
+    if account.damaged.is_empty() {
+        "Mend those files or move them out of it"
+    } else {
+        "Repair the damaged results as shown"
+    }
 }
 
 impl Args {
@@ -216,6 +230,7 @@ impl Args {
     fn verify(&self, request: Request, view: &BuildView) -> anyhow::Result<()> {
         let storage = request.recipe.storage;
         let out = Base::open_existing(&self.out)?;
+        let request = request.with_one_white(&out)?;
         let (account, sample) =
             imgcalc_jobs::convert::verify(out.clone(), request, now_ms(), &Display::new())?;
         let answers = (!sample.is_empty())
@@ -230,22 +245,9 @@ impl Args {
         let printed = self.output.print(&value, |_| {
             account::of_verification(storage, out.url(), &account, sentence)
         });
-        let advice = if account.damaged.is_empty() {
-            "Move those that cannot be mended out of it"
-        } else {
-            "Repair the damaged results as shown"
-        };
-        ensure!(
-            account.missing.is_empty(),
-            "keep the source: {} of its {} files have no right result. {advice}, and verify again",
-            account.missing.len(),
-            account.files
-        );
-        ensure!(
-            account.is_whole(),
-            "{} results are damaged",
-            account.damaged.len()
-        );
+        if let Some(why) = account.lacking().why_keep() {
+            anyhow::bail!("keep the source: {why}. {}, and verify again", remedy(&account));
+        }
         ensure!(
             is_answered,
             "keep the source: too many of the model's answers change"
@@ -372,5 +374,15 @@ fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
         "{id} has not shown that anything holds its margin, so keep your files; to convert all the same, add --as {}",
         found.featured().name
     );
-    Ok(found.used().name)
+    let used = found.used();
+    let dataset =
+        imgcalc_data::dataset::load_manifest(&Base::open_existing(&view.build.base)?, &view.build.dataset)?;
+    let source_bytes = dataset.source_bytes as f64 / f64::from(dataset.splits.total());
+    ensure!(
+        used.bytes <= source_bytes || source_bytes == 0.0,
+        "the answer of {id} takes {:.0} bytes an image, and your files only {source_bytes:.0}, so keep those; to convert all the same, add --as {}",
+        used.bytes,
+        used.name
+    );
+    Ok(used.name)
 }

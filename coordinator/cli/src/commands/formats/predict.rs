@@ -112,6 +112,7 @@ pub(crate) async fn run(
         "--protect and --recall need --faster"
     );
     ensure!(arguments.more_sources.is_empty(), "{}", choice::ONE_SOURCE);
+    crate::run::privacy::keep_like(arguments.source.as_ref());
     let place =
         Place::of(&arguments.out).with_context(|| format!("--out {}", Place::shown(&arguments.out)))?;
     ensure!(

@@ -20,6 +20,7 @@ pub struct Jpeg<'a> {
     adobe: Option<(usize, u8)>,
     /// The content of the first EXIF marker.
     exif: Option<&'a [u8]>,
+    xmp: Option<&'a [u8]>,
     /// Width and height.
     pub(crate) sides: [usize; 2],
     /// For each channel: its id, its blocks across and down in a group (four bits each), and its quantisation table.
@@ -159,6 +160,7 @@ impl<'a> Jpeg<'a> {
                     rest = after;
                 }
             }
+            (0xE1, _) if content.starts_with(b"http://ns.adobe.com/xap/") => self.xmp = Some(content),
             (0xE1, _) if self.exif.is_none() && self.scans.is_empty() => {
                 self.exif = content.strip_prefix(b"Exif\0\0");
             }
@@ -190,11 +192,9 @@ impl<'a> Jpeg<'a> {
         Some(rest)
     }
 
-    /// How the picture is turned upright. A damaged EXIF block does not mean that the pixels are damaged.
+    /// How the picture is turned upright.
     pub(crate) fn orientation(&self) -> Orientation {
-        self.exif
-            .and_then(Orientation::from_exif_chunk)
-            .unwrap_or(Orientation::NoTransforms)
+        crate::image_file::stated_orientation(self.exif, self.xmp)
     }
 
     /// For each channel, the pixels down and across that one of its samples covers. `None` unless the file is grey or has Y, Cb and Cr.

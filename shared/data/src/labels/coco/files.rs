@@ -69,7 +69,7 @@ fn read_all<'a>(
     let (mut files, mut count, mut doubt, mut others) = (Vec::new(), 0, None, Vec::new());
     for &entry in entries {
         let used = budget.memory_used();
-        let json = read_one(entry, budget, findings)?;
+        let json = read_one(entry, budget)?;
         budget.release_to(used);
         match json {
             Json::Annotations(file) => {
@@ -100,7 +100,7 @@ fn read_all<'a>(
 }
 
 /// Fails if the file is certainly meant for detection but cannot be used.
-fn read_one(entry: &Entry, budget: &Budget, findings: &mut Findings) -> anyhow::Result<Json> {
+fn read_one(entry: &Entry, budget: &Budget) -> anyhow::Result<Json> {
     let name = &entry.name;
     let locates = |one: &Annotation| one.has_mask() || one.bbox.as_ref().is_some_and(|bbox| !bbox.is_empty());
     // A file without annotations lists images of the background.
@@ -117,16 +117,13 @@ fn read_one(entry: &Entry, budget: &Budget, findings: &mut Findings) -> anyhow::
     if let Some(file) = streamed(entry) {
         return Ok(judged(file));
     }
-    let (text, encoding) = match text::read(entry, FILE_BYTES_MAX, budget) {
+    let (text, _) = match text::read(entry, FILE_BYTES_MAX, budget) {
         Err(error) if !is_usual(name) => return Ok(Json::Doubtful(error)),
         text => text?,
     };
     let parsed = serde_json::from_str(&without_nan(&text));
     let error = match parsed {
-        Ok(file) => {
-            text::note_guess(name, encoding, findings);
-            return Ok(judged(file));
-        }
+        Ok(file) => return Ok(judged(file)),
         Err(error) => error,
     };
     // The file may not be valid JSON, so its keys are looked for in its text. One that is cut short may lack either.

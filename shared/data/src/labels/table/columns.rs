@@ -13,7 +13,7 @@ use imgcalc_shared::model::composed;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Headings of the column with the classes, the most definite first.
-const CLASSES: [&str; 17] = [
+const CLASSES: [&str; 18] = [
     "class",
     "classes",
     "classname",
@@ -31,6 +31,7 @@ const CLASSES: [&str; 17] = [
     "classindex",
     "diagnosis",
     "dx",
+    "choice",
 ];
 const SPLITS: [&str; 2] = ["split", "datasplit"];
 /// Headings of columns with yes and no, and the splits that these stand for.

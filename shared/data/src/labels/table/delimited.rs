@@ -19,7 +19,7 @@ const TITLE_ROWS_MAX: usize = 30;
 pub enum Separator {
     Byte(u8),
     Spaces,
-    /// Spaces, except in the file name at the start of a line and in a class after it.
+    /// Spaces, except in the file name or after the number at the start of a line and in a class after it.
     AfterName,
 }
 
@@ -112,7 +112,15 @@ fn after_name(line: &str) -> StringRecord {
     let line = line.trim();
     let mut ends = line.match_indices([' ', '\t']).map(|(end, _)| end);
     let end = ends.find(|&end| ends_in(&line[..end], &image_file::EXTENSIONS));
-    let (name, rest) = line.split_at(end.unwrap_or(line.len()));
+    let after_id = || {
+        line.find([' ', '\t']).filter(|&end| {
+            is_number(&line[..end])
+                && line[end..]
+                    .split_whitespace()
+                    .all(|word| !word.contains(['/', '.']))
+        })
+    };
+    let (name, rest) = line.split_at(end.or_else(after_id).unwrap_or(line.len()));
     if rest.split_whitespace().all(is_number) {
         return [name].into_iter().chain(rest.split_whitespace()).collect();
     }

@@ -121,9 +121,8 @@ impl Form {
             return Ok(());
         }
         let text = text.replace('\n', self.line_end);
-        let lacks_letters = self.encoding.encode(&text).2;
         // Excel reads UTF-8 only after a byte order mark.
-        let bytes = if lacks_letters || self.encoding == UTF_8 && !text.is_ascii() {
+        let bytes = if self.encoding == UTF_8 && !text.is_ascii() {
             format!("\u{feff}{text}").into_bytes()
         } else {
             text::encoded(text, self.encoding)

@@ -137,6 +137,16 @@ fn records_of(value: Value) -> LazyRecords {
         Value::Array(items) => {
             let record = move |item: Value| match item {
                 Value::Array(cells) if cells.len() == 2 => pair(cells[0].clone(), cells[1].clone()),
+                // A task of Label Studio.
+                ref task if let Some(results) = task["annotations"][0]["result"].as_array() => {
+                    let choices = results
+                        .iter()
+                        .filter_map(|result| result["value"]["choices"].as_array());
+                    pair(
+                        task["data"]["image"].clone(),
+                        choices.flatten().cloned().collect(),
+                    )
+                }
                 other => other,
             };
             return Box::new(items.into_iter().map(record));
@@ -144,6 +154,9 @@ fn records_of(value: Value) -> LazyRecords {
         Value::Object(object) => object,
         other => return one(other),
     };
+    if let Some(records) = coco_classes(&object) {
+        return Box::new(records.into_iter());
+    }
     let lists = Vec::from_iter(object.values().filter_map(Value::as_array));
     if let ([list], 1..=3) = (&lists[..], object.len())
         && list
@@ -170,6 +183,31 @@ fn records_of(value: Value) -> LazyRecords {
             label => pair(file.into(), label),
         })),
     }
+}
+
+/// A COCO file whose annotations have no positions, as those of camera traps. The images of one location are a group.
+fn coco_classes(file: &Map<String, Value>) -> Option<Vec<Value>> {
+    let list = |key: &str| file.get(key)?.as_array();
+    let by_id = |key: &str| {
+        Some(HashMap::<String, &Value>::from_iter(
+            list(key)?.iter().map(|one| (cell(&one["id"]), one)),
+        ))
+    };
+    let annotations = list("annotations").filter(|all| {
+        all.iter()
+            .all(|one| one["bbox"].is_null() && one["segmentation"].is_null())
+    })?;
+    let (images, categories) = (by_id("images")?, by_id("categories")?);
+    let record = |annotation: &Value| {
+        let (image, category) = (
+            images.get(&cell(&annotation["image_id"]))?,
+            categories.get(&cell(&annotation["category_id"]))?,
+        );
+        Some(
+            serde_json::json!({"file": cell(&image["file_name"]), "label": cell(&category["name"]), "group": cell(&image["location"])}),
+        )
+    };
+    Some(Vec::from_iter(annotations.iter().filter_map(record))).filter(|records| !records.is_empty())
 }
 
 fn row_of(columns: &Map<String, Value>, row: impl serde_json::value::Index) -> Value {

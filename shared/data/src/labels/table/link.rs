@@ -167,9 +167,14 @@ fn weed_out(candidates: &mut Vec<Candidate>, cells: &Cells, images: usize) {
     let has_better =
         (0..cells.width()).any(|column| FILES.contains(&&*cells.key(column)) || is_explicit(column));
     candidates.retain(|one| {
-        let are_numbers = cells
-            .column(one.column)
-            .any(|cell| is_number(without_zero_fraction(cell)));
+        // Those are short, or of several lengths.
+        let are_ids = cells.column(one.column).next().is_some_and(|first| {
+            first.len() >= 5 && cells.column(one.column).all(|cell| cell.len() == first.len())
+        });
+        let are_numbers = !are_ids
+            && cells
+                .column(one.column)
+                .any(|cell| is_number(without_zero_fraction(cell)));
         let covers = if are_numbers {
             images
         } else {

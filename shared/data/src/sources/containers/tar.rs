@@ -21,6 +21,7 @@ use tar::Entry;
 
 /// Reasons for which a member cannot be used.
 const SPARSE: &str = "it is a sparse file in an archive; unpack that";
+const UPDATED: &str = "a later member of its archive has the same name";
 const REPEATED: &str =
     "an earlier one of the joined archives in its file has the same name; keep the archives apart";
 
@@ -193,6 +194,13 @@ fn list(
         members.push((path, found));
         Ok(Continue(()))
     })?;
+    // `tar -r` appends a new version of a file, and `tar -x` keeps the last.
+    let mut later_paths = HashSet::new();
+    for (path, found) in members.iter_mut().rev().filter(|(_, found)| found.is_ok()) {
+        if !later_paths.insert(plain_path(path)) {
+            *found = Err(UPDATED);
+        }
+    }
     Ok(Listing {
         members,
         gap,

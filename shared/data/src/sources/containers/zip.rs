@@ -94,7 +94,15 @@ fn members(
         // macOS writes UTF-8 without saying so.
         let path = match str::from_utf8(entry.name_raw()) {
             Ok(path) => path.to_string(),
-            Err(_) => entry.name()?.into_owned(),
+            Err(_) => {
+                let path = entry.name()?.into_owned();
+                ensure!(
+                    crate::sources::names::folder_of(&path).is_ascii(),
+                    "its folders are named in a code page of Windows, and it does not say in which, so their classes would be garbled; \
+                     unpack it with the right one, as in `unzip -O GBK`, and import the folder"
+                );
+                path
+            }
         };
         room.list(1, path.len())?;
         if entry.is_dir() {

@@ -95,6 +95,10 @@ impl Walk<'_> {
         let (before, empty) = (filled(&self.scan), self.scan.empty.len());
         for found in all_entries(folder)? {
             let path = found.path();
+            if !is_hidden && found.file_name().as_encoded_bytes().starts_with(b"..\\") {
+                self.skip(&path, "its name leads out of its folder; rename it".into());
+                continue;
+            }
             let is_hidden = is_hidden || is_clutter(&found.file_name().to_string_lossy());
             if is_hidden && self.scan.hidden.is_none() {
                 continue;

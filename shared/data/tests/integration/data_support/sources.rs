@@ -69,6 +69,7 @@ pub fn options(source: &Path, words: &str) -> Options {
                 options.originals = true;
                 options.keeps_splits = true;
             }
+            "classes-in-names" => labels.classes_in_names = true,
             "boxes" => labels.boxes = true,
             "class-order" => labels.order = list,
             "white" => options.white = value.parse().ok(),

@@ -212,7 +212,8 @@ impl Pipeline<'_> {
                     .filter(|row| row.kind == RowKind::Answer)
                     .zip(file_of(&image))
                 {
-                    row.payload.note_capture(&Capture::of_exif(file));
+                    row.payload
+                        .note_capture(&Capture::of_exif(file), self.run.request.extras.exif);
                 }
                 add(image, content, row);
             }

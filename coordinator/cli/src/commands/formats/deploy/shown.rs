@@ -80,8 +80,9 @@ pub(super) struct Shown {
     #[serde(skip)]
     pub(super) reference_net: String,
     /// The limit of the search, in µs per image.
-    #[serde(skip)]
     pub(super) time_us_max: Option<f64>,
+    /// `None` without a limit, and if the package was not timed as it will be served.
+    pub(super) meets_time: Option<bool>,
     /// Whether the text compares the ways to serve the net.
     #[serde(skip)]
     pub(super) has_table: bool,
@@ -197,7 +198,12 @@ impl Shown {
             "time"
         };
         let limit = self.time_us_max.map_or(String::new(), |us| {
-            format!("; the search allowed {}", units::time(us))
+            let verdict = if self.meets_time == Some(false) {
+                ", so it misses the limit"
+            } else {
+                ""
+            };
+            format!("; the search allowed {}{verdict}", units::time(us))
         });
         let mut facts = vec![(
             label,

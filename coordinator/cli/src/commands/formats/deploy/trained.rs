@@ -15,17 +15,23 @@ use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
 use imgcalc_planning::deploy::{Request, TrainedNet};
 use imgcalc_planning::net_errors::test_of;
 use imgcalc_planning::plan::Plan;
+use imgcalc_planning::time_budget::{Reference, TimeBudget};
 use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::package::Precision;
 use imgcalc_shared::package::order::{Delivery, Order};
 use imgcalc_shared::serving::Serving;
-use imgcalc_shared::task::Storage;
+use imgcalc_shared::task::{Storage, Task};
 use std::path::Path;
 use tokio::task::block_in_place;
 
 /// The most validation images on which float16 is compared with float32.
 const COMPARED_IMAGES: u32 = 2048;
+
+/// The most on which an untested net is measured.
+const MEASURED_IMAGES: u32 = 4096;
+/// Times scatter, so a package misses its limit only if it takes this many times as long.
+const MISSED_FACTOR: f64 = 1.2;
 
 /// What is known before anything is trained.
 struct Deployment<'a> {
@@ -41,6 +47,8 @@ struct Deployment<'a> {
     ready: Option<TrainedNet>,
     /// Whether that is an entrant of a tournament, which has had no test yet.
     is_entrant: bool,
+    /// Whether it is the best net so far of a search.
+    is_untested: bool,
     limit: LossLimit,
 }
 
@@ -72,8 +80,29 @@ pub(super) async fn deploy(arguments: &Args, before: &BuildView, target: &Target
         .unwrap_or_else(|| arguments.out(&before.build.name));
     let shown = deployment.write(nets, &order, &delivery, levers, &out)?;
     arguments.output.print(&shown, Shown::text)?;
+    let misses_time = shown.meets_time == Some(false);
     deployment.advise(shown, &out);
+    // Tests run on busy machines.
+    if misses_time && !(cfg!(debug_assertions) && std::env::var_os("IMGCALC_TEST_ANY_TIME").is_some()) {
+        note!("the package is written, but misses the search's time limit on this machine");
+        bail!(crate::show::output::Exit::MISSED_LIMIT);
+    }
     Ok(())
+}
+
+/// The validation images on which no net of a search has trained.
+fn untrained_validation(plan: &Plan, all: u32) -> Option<Subset> {
+    let trained = plan.tasks.iter().filter_map(|planned| match &planned.task {
+        Task::Train(task) => Some(task.hyper.tuning_steps()?.validation_images),
+        _ => None,
+    });
+    let validation_from = trained.max().unwrap_or(0);
+    let validation = all.saturating_sub(validation_from).min(MEASURED_IMAGES);
+    (validation > 0).then_some(Subset {
+        validation,
+        validation_from,
+        ..Subset::default()
+    })
 }
 
 impl<'a> Deployment<'a> {
@@ -114,6 +143,11 @@ impl<'a> Deployment<'a> {
             arguments.lose,
             arguments.has_levers(),
         );
+        // The search's figure for a net that it has not tested may be that of an earlier one.
+        let is_untested = !is_entrant && ready.is_some() && confirmation.is_none();
+        if is_untested && let Some(images) = untrained_validation(&plan, manifest.splits.validation) {
+            limit.images = images;
+        }
         // Another entrant is tested on the same images as the winner.
         if is_entrant
             && let Some(found) = &plan.findings.confirmation
@@ -139,6 +173,7 @@ impl<'a> Deployment<'a> {
             confirmation,
             ready,
             is_entrant,
+            is_untested,
             limit,
         })
     }
@@ -220,7 +255,8 @@ impl<'a> Deployment<'a> {
         let needs_test = precisions == [Precision::Float16]
             || arguments.has_levers()
             || !nets.is_tested
-            || self.is_entrant;
+            || self.is_entrant
+            || self.is_untested;
         let ordered = |net| arguments.ordered(&nets.view, &self.manifest, net);
         Ok(Order {
             validation: if nets.is_choice {
@@ -292,7 +328,7 @@ impl<'a> Deployment<'a> {
         if let Some(answers) = delivery.packages[0][0]
             .answers
             .as_ref()
-            .filter(|_| self.is_entrant)
+            .filter(|_| self.is_entrant || self.is_untested)
         {
             let measure = build.scratch.measure;
             last.guessing = Score::of(&[answers], measure).guessing;
@@ -306,12 +342,34 @@ impl<'a> Deployment<'a> {
             || confirmation
                 .as_ref()
                 .map_or(!is_tournament && manifest.splits.test > 0, |found| found.unseen);
-        let time_us_max = confirmation
+        let of_search = confirmation
             .as_ref()
             .and_then(|found| found.joint.as_ref()?.time_us_max);
+        let time_us_max = of_search.or(self
+            .plan
+            .findings
+            .best_so_far
+            .as_ref()
+            .map(|best| best.time_us_max));
         let read_times = ReadTimes::of(&self.plan.answer(build), order.reference, levers.input);
+        let gain = Gain::of(&levers, delivery, read_times);
+        let share_of_limit = levers
+            .rows
+            .last()
+            .and_then(|row| Some(row.time_us? / time_us_max?));
+        let share_of_limit = match (build.joint.and_then(|joint| joint.time), gain) {
+            // The reference was timed in turns with the package, so a slower machine is no miss.
+            (Some(TimeBudget::Times(factor, Reference::Jpeg)), Some(gain)) => {
+                share_of_limit.map(|share| share.min((factor * gain.speedup).recip()))
+            }
+            _ => share_of_limit,
+        };
+        let is_as_served = build.serving().is_none_or(|serving| serving == levers.serving);
         Ok(Shown {
-            gain: Gain::of(&levers, delivery, read_times),
+            gain,
+            meets_time: share_of_limit
+                .filter(|_| is_as_served)
+                .map(|share| share <= MISSED_FACTOR),
             timed_against: order.reference,
             drop_in: arguments
                 .drop_in

@@ -96,34 +96,15 @@ fn text(found: &Verified) -> String {
         facts.push(("damaged", "nothing".into()));
     }
     facts.push(("originals", originals(found)));
-    if found.skipped > 0 {
-        facts.push((
-            "",
-            format!(
-                "{} files of the sources were skipped, and are not in the dataset",
-                found.skipped
-            ),
-        ));
-    }
     output::facts(facts)
 }
 
 fn originals(found: &Verified) -> String {
-    let words = if found.needs_originals {
-        "still needed: not every image can be read from this base alone"
-    } else if found.is_partly_read {
-        "still needed: the dataset is a sample from the start of their shards"
-    } else if found.not_imported > 0 {
-        return format!(
-            "still needed: {} of their images are not in the dataset",
-            units::grouped(found.not_imported)
-        );
-    } else if found.skipped > 0 {
-        "still needed for the skipped files, but not needed to read the others"
+    if let Some(why) = found.lacking().why_keep() {
+        format!("still needed: {why}")
     } else if found.parts.iter().all(|part| part.has_pixels) {
-        "not needed to read it or to make other formats; only they are sure to have more detail than the dataset's size"
+        "not needed to read it or to make other formats; only they are sure to have tags, transparency, and more detail than the dataset's size".into()
     } else {
-        "not needed to read it in its kept formats; only they can give other formats or more detail"
-    };
-    words.into()
+        "not needed to read it in its kept formats; only they can give other formats, tags, transparency or more detail".into()
+    }
 }

@@ -185,17 +185,14 @@ pub(super) fn winner(view: &BuildView) -> Option<(TaskId, TrainTask, f64)> {
     }
 }
 
-/// Says where a search starts from. `searches` are its ancestors, as far as they still exist.
-pub(super) fn say_start(previous: &Previous<String>, searches: &[BuildView]) {
-    note!("starting from the winner of {}", printable(&previous.build));
-    let removed = searches
-        .last()
-        .map_or(Some(&previous.build), |last| Some(&stored_previous(last)?.build));
-    if let Some(id) = removed {
-        note!(
-            "warning: the earlier search {} has been removed, so its training images cannot be kept out of the test",
-            printable(id)
-        );
+/// Fails if an ancestor of a new search is gone. `searches` are those that exist, the latest first.
+pub(super) fn check_ancestors(searches: &[BuildView]) -> anyhow::Result<()> {
+    match searches.last().and_then(stored_previous) {
+        Some(removed) => anyhow::bail!(
+            "--weights: the earlier search {} has been removed, so its training images cannot be kept out of the test; start from other weights",
+            printable(&removed.build)
+        ),
+        None => Ok(()),
     }
 }
 

@@ -3,7 +3,7 @@
 //! A sample has one of a few sizes, so that most raises of the budget keep it. A larger one is another dataset, whose search starts from
 //! the winner so far.
 
-use super::earlier::{budget_after, images_of, say_start, stored_previous, winner, written_previous};
+use super::earlier::{budget_after, check_ancestors, images_of, stored_previous, winner, written_previous};
 use super::{Args, CLASS_IMAGES, LIMIT, sampled, say_sampled};
 use crate::run::import;
 use anyhow::{Context, ensure};
@@ -144,6 +144,7 @@ impl Args {
                 if grows { wanted } else { own_limit },
             ),
             None => {
+                check_ancestors(named)?;
                 let previous = named.first().map(|view| self.previous_of(view, base, false));
                 (previous.transpose()?, named, wanted)
             }
@@ -157,7 +158,10 @@ impl Args {
             );
         }
         if let Some(previous) = &previous {
-            say_start(previous, earlier);
+            note!(
+                "starting from the winner of {}",
+                imgcalc_program::printable(&previous.build)
+            );
         }
         let shares_budget = previous.as_ref().is_some_and(|previous| previous.shares_budget);
         let left = |budget| {

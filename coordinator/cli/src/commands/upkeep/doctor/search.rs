@@ -126,7 +126,7 @@ async fn deliver(folder: &Path, device: &str, seconds: usize) -> anyhow::Result<
     let answer = imgcalc(&[
         "find",
         "stripes",
-        "--time=2x jpeg",
+        "--time=4x jpeg",
         &budget,
         &size,
         "--net",

@@ -1,0 +1,23 @@
+//! Keeps results as private as their source.
+
+use rustix::fs::Mode;
+use rustix::process::umask;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// From now on, what this process and its children create is closed to the group, or to the others, unless those can read `source`.
+pub(crate) fn keep_like(source: &Path) {
+    let own = umask(Mode::RWXG | Mode::RWXO);
+    umask(own | Mode::from_raw_mode(closed_to(source)));
+}
+
+/// The bits of a mode for those who cannot read it. An object store has no modes.
+fn closed_to(source: &Path) -> u32 {
+    let Ok(found) = source.metadata() else { return 0 };
+    // A member of the group may read it as one of the others.
+    [(0o044, 0o070), (0o004, 0o007)]
+        .into_iter()
+        .filter(|(reads, _)| found.mode() & reads == 0)
+        .map(|(_, class)| class)
+        .sum()
+}
