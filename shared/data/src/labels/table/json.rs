@@ -197,7 +197,7 @@ fn coco_classes(file: &Map<String, Value>) -> Option<Vec<Value>> {
         all.iter()
             .all(|one| one["bbox"].is_null() && one["segmentation"].is_null())
     })?;
-    let (images, categories) = (by_id("images")?, by_id("categories")?);
+    let (images, categories) = (by_id("images")?, by_id("categories").filter(|all| all.len() > 1)?);
     let record = |annotation: &Value| {
         let (image, category) = (
             images.get(&cell(&annotation["image_id"]))?,

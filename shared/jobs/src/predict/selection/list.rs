@@ -73,9 +73,18 @@ impl Roots {
 /// The paths below the source, sorted.
 pub(super) fn read(file: &Path, roots: &Roots) -> anyhow::Result<Vec<String>> {
     let read = || {
-        let (text, _) = text::decoded("it", local_files::read(file, BYTES_MAX)?)?;
+        let bytes = local_files::read(file, BYTES_MAX)?;
+        let decoded = |bytes: &[u8]| anyhow::Ok(text::decoded("it", bytes.into())?.0);
+        // `find -print0` ends each path with a zero. UTF-16 ends in one too.
+        let lines = match bytes
+            .strip_suffix(b"\0")
+            .filter(|_| !bytes.starts_with(b"\xff\xfe"))
+        {
+            Some(paths) => paths.split(|byte| *byte == 0).map(decoded).collect(),
+            None => lines(&decoded(&bytes)?, &file.to_string_lossy()),
+        };
         let mut paths = Vec::new();
-        for line in lines(&text, &file.to_string_lossy())? {
+        for line in lines? {
             let path = roots.below(&line).with_context(|| {
                 format!(
                     "{:.200} is not below the source; write paths from the source on, such as north/1.jpg",
@@ -109,10 +118,6 @@ fn lines(text: &str, file: &str) -> anyhow::Result<Vec<String>> {
     if text.trim_start().starts_with("[\"") || ends_in(file, &["json"]) {
         return serde_json::from_str(text)
             .context("it must be a JSON list of paths, or have a path on each line");
-    }
-    // `find -print0` ends each path with a zero.
-    if text.contains('\0') {
-        return Ok(text.split_terminator('\0').map(String::from).collect());
     }
     let start = Vec::from_iter(text.split_inclusive(['\r', '\n']).take(2 * TITLE_ROWS_MAX)).concat();
     for separator in b",;\t|".map(Separator::Byte) {

@@ -122,7 +122,12 @@ fn random_files(dice: &mut Dice, count: usize, stems: &[&str], depth: u32) -> Ve
             .repeat(dice.below(5) as usize);
         (format!("{folder}{stem}{extension}"), bytes)
     };
-    (0..count).map(file).collect()
+    // Of two members with one name, a scan takes the last, as tar does. A stream has handed over the first, and reports the other.
+    let mut names = BTreeSet::new();
+    (0..count)
+        .map(file)
+        .filter(|(name, _)| names.insert(name.replace('\\', "/")))
+        .collect()
 }
 
 /// Returns the whole listing.
