@@ -275,4 +275,11 @@ fn a_new_class_starts_from_the_last_winner_whose_images_stay_out_of_the_test() {
         refused.stderr.contains("give it --time and --budget"),
         "{refused:?}"
     );
+
+    // Nothing says any more which images the first search has learned from.
+    sandbox
+        .ask("data", &["rm", "build", text(&first, "build"), "--yes"])
+        .ok();
+    let orphan = find(&["--weights=photos", "--class-level=1", "--name=third"]).refused();
+    assert!(orphan.contains("has been removed"), "{orphan}");
 }

@@ -136,3 +136,27 @@ fn a_verification_counts_the_images_beyond_a_limit() {
         );
     }
 }
+
+#[test]
+fn a_sample_of_a_large_shard_that_is_sorted_by_class_has_every_class() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tar = tar::Builder::new(std::fs::File::create(folder.path().join("train-0.tar")).unwrap());
+    for number in 0..150 {
+        let file = crate::data_support::sources::image(&number.to_string());
+        let mut header = tar::Header::new_gnu();
+        header.set_size(file.len() as u64);
+        tar.append_data(&mut header, format!("c{}/{number}.png", number / 50), &file[..])
+            .unwrap();
+    }
+    // A hole, which takes no space.
+    let mut header = tar::Header::new_gnu();
+    header.set_size(1 << 30);
+    tar.append_data(&mut header, "large.dat", std::io::empty())
+        .unwrap();
+    let file = tar.into_inner().unwrap();
+    file.set_len(file.metadata().unwrap().len() + (1 << 30)).unwrap();
+    let mut options = options(folder.path(), "");
+    options.sample = Some(90);
+    let manifest = import(&Base::open("memory://").unwrap(), &options);
+    assert_eq!(manifest.classes, ["c0", "c1", "c2"]);
+}

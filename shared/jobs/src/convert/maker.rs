@@ -122,7 +122,10 @@ impl<'a> Maker<'a> {
         receipt.source.changed = member.entry.changed as i64;
         receipt.context = self.context(member);
         receipt.is_mask = member.role == Role::Mask;
-        receipt.lose(Loss::Name, member.name.contains('\\'));
+        receipt.lose(
+            Loss::Name,
+            self.conversion.target.renames(&member.name, &member.entry.blob),
+        );
         product
     }
 

@@ -17,7 +17,7 @@ use std::hash::Hasher;
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use twox_hash::XxHash3_64;
 
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -30,6 +30,8 @@ pub(super) struct Target {
     folders: Option<[PathBuf; 2]>,
     /// The length and the time of each file, when this value was made. Times in a store are 0.
     pub(super) listed: HashMap<String, (u64, i64)>,
+    /// How a disk spells the folders whose names have escapes.
+    spellings: Mutex<HashMap<String, PathBuf>>,
 }
 
 /// Computes a checksum on the way, and fails at the end unless that is the expected one.
@@ -78,10 +80,11 @@ impl Target {
         let folders = out
             .folder()
             .map(|root| [root.join(&prefix), root.join(unfinished)]);
-        let mut listed = HashMap::new();
+        let (mut listed, mut spellings) = (HashMap::new(), HashMap::new());
         if let Some([root, _]) = &folders {
             reach::check(root)?;
-            list(root, "", &mut listed).with_context(|| format!("cannot list {}", out.url()))?;
+            list(root, Path::new(""), &mut listed, &mut spellings)
+                .with_context(|| format!("cannot list {}", out.url()))?;
         } else {
             let own = |(key, bytes): (String, u64)| {
                 (key[prefix.len()..].trim_start_matches('/').into(), (bytes, 0))
@@ -97,7 +100,41 @@ impl Target {
             prefix,
             folders,
             listed,
+            spellings: spellings.into(),
         })
+    }
+
+    /// Gives the folder of a result the very name that it has in the source, which may not be printable UTF-8.
+    pub(super) fn spell_like(&self, name: &str, source: &Blob) {
+        let folder = folder_of(name);
+        if let Place::File(path) = &source.place
+            && folder.contains('\\')
+            && let Some(root) = path.ancestors().nth(name.split('/').count())
+            && let Ok(own) = path.with_file_name("").strip_prefix(root)
+            && printable_path(own) == folder
+        {
+            self.spellings().entry(folder.into()).or_insert(own.into());
+        }
+    }
+
+    fn spellings(&self) -> MutexGuard<'_, HashMap<String, PathBuf>> {
+        self.spellings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The folder on the disk that holds a file.
+    fn folder(&self, root: &Path, name: &str) -> PathBuf {
+        let folder = folder_of(name);
+        root.join(
+            self.spellings()
+                .get(folder)
+                .map_or(Path::new(folder), PathBuf::as_path),
+        )
+    }
+
+    /// Whether the result of a file gets escapes in its path.
+    pub(super) fn renames(&self, name: &str, source: &Blob) -> bool {
+        let keeps_folders = self.folders.is_some() && matches!(source.place, Place::File(_));
+        if keeps_folders { last(name) } else { name }.contains('\\')
     }
 
     /// Its key in the base.
@@ -112,7 +149,7 @@ impl Target {
 
     fn with_length(&self, name: &str, bytes: u64) -> Blob {
         let place = match &self.folders {
-            Some([root, _]) => Place::File(root.join(name)),
+            Some([root, _]) => Place::File(self.folder(root, name).join(last(name))),
             None => Place::Object(self.store.clone(), self.key(name)),
         };
         Blob { place, bytes }
@@ -121,7 +158,8 @@ impl Target {
     /// A file as it is now. A store is asked only about those that it has listed.
     fn current(&self, name: &str) -> anyhow::Result<Option<Blob>> {
         let bytes = match &self.folders {
-            Some([root, _]) => unless_absent(root.join(name).symlink_metadata())?.map(|file| file.len()),
+            Some([root, _]) => unless_absent(self.folder(root, name).join(last(name)).symlink_metadata())?
+                .map(|file| file.len()),
             None if self.listed.contains_key(name) => self.store.base.head(&self.key(name))?,
             None => None,
         };
@@ -155,7 +193,7 @@ impl Target {
         self.set_aside(name, || successor)?;
         match &self.folders {
             Some([root, _]) => {
-                let folder = reach::folder(&root.join(folder_of(name)));
+                let folder = reach::folder(&self.folder(root, name));
                 unless_absent(folder.and_then(|folder| std::fs::remove_file(folder.path.join(last(name)))))?;
             }
             None => self.store.base.delete(&self.key(name))?,
@@ -219,7 +257,7 @@ impl Target {
             let publish = |folder: reach::Folder| {
                 std::fs::rename(file.path(), folder.path.join(last(name))).map(|()| folder)
             };
-            let path = root.join(folder_of(name));
+            let path = self.folder(root, name);
             let folder = reach::folder(&path)
                 .and_then(publish)
                 .or_else(|_| publish(reach::make_folder(&path)?))?;
@@ -264,8 +302,17 @@ fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-fn list(root: &Path, folder: &str, listed: &mut HashMap<String, (u64, i64)>) -> anyhow::Result<()> {
-    for entry in unless_absent(std::fs::read_dir(root.join(folder)))?
+fn list(
+    root: &Path,
+    spelling: &Path,
+    listed: &mut HashMap<String, (u64, i64)>,
+    spellings: &mut HashMap<String, PathBuf>,
+) -> anyhow::Result<()> {
+    let folder = &*printable_path(spelling);
+    if folder.contains('\\') {
+        spellings.insert(folder.into(), spelling.into());
+    }
+    for entry in unless_absent(std::fs::read_dir(root.join(spelling)))?
         .into_iter()
         .flatten()
     {
@@ -283,7 +330,7 @@ fn list(root: &Path, folder: &str, listed: &mut HashMap<String, (u64, i64)>) -> 
         if metadata.is_file() {
             listed.insert(name, (metadata.len(), changed(&metadata) as i64));
         } else if metadata.is_dir() && !imgcalc_data::sources::scan::is_residue(last(&name)) {
-            list(root, &name, listed)?;
+            list(root, &spelling.join(entry.file_name()), listed, spellings)?;
         }
     }
     Ok(())

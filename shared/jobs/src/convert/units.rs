@@ -156,6 +156,7 @@ impl Conversion {
         // An outage may have hidden the size of an image from its labels.
         self.input.check_store()?;
         for (name, blob) in std::mem::take(&mut product.files) {
+            self.target.spell_like(&name, &member.entry.blob);
             let result = self
                 .target
                 .put(&name, &blob, member.entry.blob.metadata().as_ref())?;

@@ -58,3 +58,12 @@ fn images_of_16_bits_share_one_scale_or_are_missing() {
     let level = |name: &str| image::load_from_memory(&bench.result(name)).unwrap().to_luma8()[(0, 0)].0[0];
     assert_eq!(["a/0.png", "b/1.png", "b/2.png"].map(level), [62, 249, 31]);
 }
+
+#[test]
+fn a_class_keeps_the_very_name_of_its_folder() {
+    let bench = Bench::new("jpeg-90", "stretch", &["two\nlines/0.png", "b/1.png"]);
+    let account = bench.convert();
+    assert!(account.is_whole() && account.losses.is_empty(), "{account:?}");
+    assert!(bench.path("out/two\nlines/0.jpg").is_file() && bench.verify().is_whole());
+    assert_eq!(run(&bench.out, &bench.request).unwrap().new.images, 0);
+}
