@@ -113,6 +113,20 @@ pub struct ModelFacts {
     pub is_corrected: bool,
 }
 
+impl ModelFacts {
+    /// Fails if nothing says how its input is normalised. Models of its kind differ in that, and a wrong guess gives wrong answers.
+    pub fn check_normalisation(&self) -> Result<(), String> {
+        let is_guessed =
+            self.model.kind.facts().is_normalised && self.assumed.iter().any(|one| one == "--range 1");
+        if is_guessed {
+            return Err("the model's files do not say how its input is normalised; give the values of your training code, such as \
+                 --mean 0.485,0.456,0.406 --std 0.229,0.224,0.225 for ImageNet's, or --mean 0 --std 1 for none"
+                .into());
+        }
+        Ok(())
+    }
+}
+
 impl Model {
     /// What it says about an image.
     pub fn answer(&self) -> Answer {

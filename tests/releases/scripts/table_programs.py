@@ -39,7 +39,9 @@ def new_tables_have_the_same_columns_and_answers(programs: Programs) -> Any:
     folder = programs.root / "tables"
     shutil.rmtree(folder)
     folder.mkdir()
-    tables = {table: (predict(programs, table), rows(programs, table)) for table in TEXT_TABLES}
+    # A new table needs the values that were once assumed.
+    stated = {"assumed.csv": f"{TABLES['assumed.csv']} --mean 0.485,0.456,0.406"}
+    tables = {table: (predict(programs, table, stated.get(table, "")), rows(programs, table)) for table in TEXT_TABLES}
     return tables, (folder / "classifier.csv").read_text("utf-8")[0]
 
 

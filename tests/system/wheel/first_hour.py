@@ -106,7 +106,9 @@ def further_columns_need_no_model():
     assert math.isclose(sum(float(table[0][f"confidence_{rank}"]) for rank in (1, 2, 3)), 1, rel_tol=1e-5)
     assert [table[0][name] for name in ("time", "latitude", "longitude")] == ["2024-05-06T07:08:09", "-33.5", "-70.26"] and not table[1]["time"]
     save("yes.onnx", probability=[[0.34]])
-    assert [(row["labels"], row["score"]) for row in predict("photos --model yes.onnx --model-classes defect", "yes.csv")[1]] == [("[]", "0.34")] * 2
+    line = "photos --model yes.onnx --model-classes defect"
+    assert "how its input is normalised" in run(f"predict {line} --out yes.csv", 1).stderr and not list(Path().glob("*yes.csv*"))
+    assert [(row["labels"], row["score"]) for row in predict(f"{line} --mean 0 --std 1", "yes.csv")[1]] == [("[]", "0.34")] * 2
     assert predict(f"photos --model m.onnx {PLAIN} --kind numbers", "numbers.csv")[1][1]["values"] == "[0.0,0.0,1.0]"
 
 
@@ -195,7 +197,7 @@ def a_predictor_warns_of_what_it_assumes():
     Image.new("I;16", (64, 64), 4000).save("deep.png")
     with warnings.catch_warnings(record=True) as said:
         warnings.simplefilter("always")
-        predictor = imgcalc.Predictor("m.onnx", kind="classifier", threshold=0.9, model_classes=["a", "b, c", "d"])
+        predictor = imgcalc.Predictor("m.onnx", kind="classifier", mean=[0.485, 0.456, 0.406], threshold=0.9, model_classes=["a", "b, c", "d"])
         (answer,) = predictor.predict(["deep.png"])
     assert predictor.classes[1] == "b, c" and answer.name is None and answer.confidence < 0.9
     assert "--mean 0.485" in str(said[0].message) and "white=" in str(said[1].message)

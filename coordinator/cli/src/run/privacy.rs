@@ -1,5 +1,7 @@
 //! Keeps results as private as their source.
 
+use imgcalc_shared::dataset::name_key;
+use imgcalc_shared::location::Location;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use std::os::unix::fs::MetadataExt;
@@ -9,6 +11,14 @@ use std::path::Path;
 pub(crate) fn keep_like(source: &Path) {
     let own = umask(Mode::RWXG | Mode::RWXO);
     umask(own | Mode::from_raw_mode(closed_to(source)));
+}
+
+/// The same for what is made of a dataset, whose files are as private as its source.
+pub(crate) fn keep_like_dataset(base: &str, name: &str) {
+    if let Ok(Location::Local(folder)) = Location::parse(base.as_ref(), Path::new(""), None) {
+        keep_like(&folder);
+        keep_like(&folder.join(name_key(name)));
+    }
 }
 
 /// The bits of a mode for those who cannot read it. An object store has no modes.

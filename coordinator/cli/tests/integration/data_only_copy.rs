@@ -209,7 +209,7 @@ fn the_originals_are_needed_while_they_hold_what_the_dataset_lacks() {
     assert!(!needs("whole", "", "not needed"));
     assert!(needs("sample", " --limit 9", "lacks 3 of its images"));
     write(&place.path("src/walk.mp4"), b"frames");
-    assert!(needs("video", "", "lacks 1 of its files"));
+    assert!(needs("video", "", "at least 1 of its files"));
     let mut animation = Vec::new();
     let frame = |level| {
         image::Frame::new(image::RgbaImage::from_pixel(
@@ -225,8 +225,21 @@ fn the_originals_are_needed_while_they_hold_what_the_dataset_lacks() {
         .unwrap()
         .flatten()
         .find(|entry| entry.path().is_dir());
-    write(&class.unwrap().path().join("moving.gif"), &animation);
-    assert!(needs("frames", "", "lacks 2 of its files"));
+    let class = class.unwrap().path();
+    write(&class.join("moving.gif"), &animation);
+    assert!(needs("frames", "", "at least 2 of its files"));
+    let photo = |name: &str, rest: &[u8]| {
+        let mut file = std::io::Cursor::new(Vec::new());
+        image::RgbImage::new(48, 48)
+            .write_to(&mut file, image::ImageFormat::Jpeg)
+            .unwrap();
+        write(&class.join(name), &[file.get_ref(), rest].concat());
+    };
+    photo("motion.jpg", b"\0\0\0\x18ftypmp42");
+    photo(".hidden.jpg", b"");
+    photo("._residue.jpg", b"");
+    write(&place.path("src/more.zip"), b"PK\x03\x04");
+    assert!(needs("all", "", "at least 5 of its files"));
 }
 
 #[test]

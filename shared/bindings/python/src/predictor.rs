@@ -64,6 +64,7 @@ pub fn package_of_model<'py>(
 ) -> PyResult<Bound<'py, PyBytes>> {
     let facts =
         ModelFacts::from_bytes(&std::fs::read(base.join(model_name_key(name)))?).map_err(data_error)?;
+    facts.check_normalisation().map_err(data_error)?;
     let mut model = facts.model.clone();
     model.white = NonZeroU16::new(white);
     model.rules.scaled_jpeg = scaled_jpeg;

@@ -58,7 +58,12 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
 /// How the picture of a file with this decoder is turned upright.
 pub fn orientation_of(file: &[u8], format: ImageFormat, decoder: &mut dyn ImageDecoder) -> Orientation {
     match decoder.orientation() {
-        Ok(usual) if usual != Orientation::NoTransforms || format == ImageFormat::Tiff => usual,
+        Ok(usual) if usual != Orientation::NoTransforms => usual,
+        // Such a file is its own EXIF data.
+        _ if format == ImageFormat::Tiff => {
+            let xmp = decoder.xmp_metadata().ok().flatten();
+            stated_orientation(xmp.is_some().then_some(file), xmp.as_deref())
+        }
         _ => {
             let exif = decoder
                 .exif_metadata()

@@ -489,7 +489,7 @@ fn divided_groups(source: &Source) -> Option<Note> {
         .zip(parts)
         .filter(|(_, parts)| parts.len() > 1);
     let what =
-        "groups that the source itself puts into several splits; to divide anew, use --split-column none";
+        "groups that the source itself puts into several splits; `find` leaves their images out of its test";
     note(what, divided.map(|(name, _)| name))
 }
 

@@ -47,10 +47,8 @@ pub(super) fn open(
     scan.containers = unopened;
     scan.texts.extend::<Vec<Entry>>(parquet);
     let names = scan.containers.iter().map(|file| &file.name);
-    findings.warnings.add_all(
-        "archives that are not read, because images lie beside them; import one by its own path",
-        names,
-    );
+    findings.warnings.add_all(unread::ARCHIVES, names);
+    findings.notes.add_all(unread::HIDDEN, &scan.overlooked);
     ensure!(
         !scan.images.is_empty(),
         "it holds no images: neither image files, nor zip, tar or Parquet files with images, nor IDX files"

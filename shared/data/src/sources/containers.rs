@@ -243,7 +243,11 @@ fn add_members(
 ) -> anyhow::Result<()> {
     let named = |(path, blob): Member| (member_path(&path), blob);
     let mut members = Vec::from_iter(members.into_iter().map(named));
-    members.retain(|(path, _)| scan.hidden.is_some() || !is_hidden(path));
+    if scan.hidden.is_none() {
+        for (path, _) in members.extract_if(.., |(path, _)| is_hidden(path)) {
+            scan.overlook(&path, false);
+        }
+    }
     // The order of an archive depends on the program that made it.
     members.sort_by(|(one, _), (other, _)| one.split('/').cmp(other.split('/')));
     // The name of an archive stands in for a folder if its files have none, as in `cat.zip`.

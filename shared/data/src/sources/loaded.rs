@@ -45,7 +45,9 @@ impl Remark {
                 "16-bit images that use only 8, 10 or 12 bits, each read with a scale of its own"
             }
             Remark::Clipped => "16-bit images with levels above the white, which all become white",
-            Remark::MorePictures => "files of which only the first page, frame or set of bands is imported",
+            Remark::MorePictures => {
+                "files of which only the first picture is imported, without further pages, frames, bands or a video"
+            }
             Remark::Stretched => {
                 "images whose proportions change by a factor of 1.5 or more (--fit crop or --fit pad keeps them)"
             }

@@ -128,6 +128,8 @@ pub struct Scan {
     pub hidden: Option<Vec<Entry>>,
     /// With those, the names of what [`is_residue`] holds for.
     pub residue: Vec<String>,
+    /// Hidden images and folders, if hidden files are not wanted.
+    pub(crate) overlooked: Vec<String>,
     /// Names that contain backslashes.
     pub backslashes: Vec<String>,
     /// The paths of the links on this machine that were followed.
@@ -226,7 +228,18 @@ impl Scan {
         match &mut self.hidden {
             Some(_) if entry.name.split('/').any(is_residue) => self.residue.push(entry.name),
             Some(hidden) => hidden.push(entry),
-            None => {}
+            None => self.overlook(&entry.name, false),
+        }
+    }
+
+    /// Notes a hidden file or folder that may hold images of the user's.
+    pub(crate) fn overlook(&mut self, path: &str, is_folder: bool) {
+        let is_hidden = path.split('/').any(|name| name.starts_with('.'));
+        if is_hidden
+            && !path.split('/').any(is_residue)
+            && (is_folder || ends_in(path, &image_file::EXTENSIONS))
+        {
+            self.overlooked.push(printable(path));
         }
     }
 

@@ -5,6 +5,9 @@ use super::note::Notes;
 use super::scan::TEXTS;
 use crate::files::image_file;
 
+pub(crate) const ARCHIVES: &str =
+    "archives that are not read, because images lie beside them; import one by its own path";
+pub(crate) const HIDDEN: &str = "hidden images and folders, which are not read";
 const WRITE: &str = "write their images to a folder for each class, or to tar shards";
 
 /// Extensions, what such files are, and what to do with them.
@@ -79,11 +82,10 @@ fn advice(name: &str) -> Option<String> {
     Some(format!("{form} cannot be read; {advice}"))
 }
 
-/// Whether a note counts files whose images the import could not read. Tables of labels hold none.
-pub(crate) fn is_about_images(what: &str) -> bool {
-    let holds_images = |form: &str| !form.starts_with("spreadsheets") && !form.starts_with("XML");
-    what.split_once(" cannot be read; ")
-        .is_some_and(|(form, _)| holds_images(form) && FORMS.iter().any(|known| known.1 == form))
+/// Whether a note counts files that an import has not read.
+pub(crate) fn is_about_files(what: &str) -> bool {
+    let form = what.split_once(" cannot be read; ").unzip().0;
+    [ARCHIVES, HIDDEN].contains(&what) || FORMS.iter().any(|known| Some(known.1) == form)
 }
 
 pub(crate) fn is_known(name: &str) -> bool {

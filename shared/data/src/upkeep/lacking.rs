@@ -29,7 +29,7 @@ impl Lacking {
             (images > 0, format!("the result lacks {images} of its images")),
             (
                 files > 0,
-                format!("the result lacks {files} of its files, or parts of them"),
+                format!("the result lacks at least {files} of its files, or parts of them"),
             ),
         ];
         let reasons = Vec::from_iter(

@@ -34,7 +34,8 @@ pub struct Verified {
     pub images: u64,
     /// Files of the sources that are not in the dataset. [`verify`] counts those of imports; a conversion has its own count.
     pub skipped: u64,
-    /// Files with images that an import cannot read: videos and other such forms, and the further pages of an image file.
+    /// Files that an import has not read, such as videos and hidden images, or of which it has read only the first page. Some of them
+    /// may also count as skipped.
     pub unread: u64,
     /// Usable images of the sources that are not in the dataset, such as those beyond a limit. Imports before 0.7.0 did not count them.
     pub not_imported: u64,
@@ -111,7 +112,7 @@ pub(super) fn snapshot(
         images: dataset::count_images(&parts),
         skipped: parts.iter().map(|part| part.skipped_count).sum(),
         unread: (parts.iter().flat_map(|part| &part.notes))
-            .filter(|note| note.what == Remark::MorePictures.what() || unread::is_about_images(&note.what))
+            .filter(|note| note.what == Remark::MorePictures.what() || unread::is_about_files(&note.what))
             .map(|note| note.count)
             .sum(),
         not_imported: notes(crate::import::NOT_IMPORTED).map(|note| note.count).sum(),
@@ -142,7 +143,7 @@ impl Verified {
             is_damaged: self.is_beyond_repair,
             is_partly_read: self.is_partly_read,
             images: self.not_imported,
-            files: self.skipped + self.unread,
+            files: self.skipped.max(self.unread),
         }
     }
 

@@ -88,7 +88,7 @@ impl Loss {
     pub(super) fn what(self) -> &'static str {
         match self {
             Loss::Pictures => {
-                "only the first of its pages, frames or sets of bands is converted; split it, or move it out of the source"
+                "only the first of its pages, frames or sets of bands is converted, and no video in it; split it, or move it out of the source"
             }
             Loss::Positions => {
                 "files that are copied as they are, so that their positions refer to the source's images"

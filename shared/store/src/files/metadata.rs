@@ -58,6 +58,7 @@ impl Metadata {
                 Ok(ImageFormat::Png) => found.read_png(file),
                 format => found.read_other(file, format.ok()),
             };
+            found.has_more_pictures |= (image_file::is_jpeg(file) || heic::is_heic(file)) && has_video(file);
             found
         };
         std::panic::catch_unwind(read).unwrap_or_default()
@@ -110,6 +111,10 @@ impl Metadata {
                     self.read_xmp(body);
                 }
                 0xe2 if body.starts_with(b"ICC_PROFILE") => self.has_profile = true,
+                0xe2 if let Some(index) = body.strip_prefix(b"MPF\0") => {
+                    self.has_tags = true;
+                    self.has_more_pictures = has_further_views(index).unwrap_or(false);
+                }
                 0xe2..=0xed | 0xfe => self.has_tags = true,
                 _ => {}
             }
@@ -236,6 +241,35 @@ impl Metadata {
             self.capture.xmp = Some(String::from_utf8_lossy(&bytes[start..]).trim().into());
         }
     }
+}
+
+/// Whether a phone has appended an MP4 or QuickTime file, as to a motion photo.
+fn has_video(file: &[u8]) -> bool {
+    memchr::memmem::find_iter(file, b"ftyp").any(|at| {
+        let brand = &file[at + 4..];
+        at > 4
+            && [&b"mp4"[..], b"iso", b"qt "]
+                .iter()
+                .any(|known| brand.starts_with(known))
+    })
+}
+
+/// Whether the index of an MPO file (CIPA DC-007) lists views of a stereo pair or a panorama, and not only previews or a gain map.
+fn has_further_views(index: &[u8]) -> Option<bool> {
+    let index = exif::Reader::new().read_raw(index.into()).ok()?;
+    let entries = index.get_field(exif::Tag(exif::Context::Tiff, 0xb002), exif::In::PRIMARY)?;
+    let Value::Undefined(entries, _) = &entries.value else {
+        return None;
+    };
+    let class = if index.little_endian() { 2 } else { 1 };
+    Some(
+        entries
+            .as_chunks::<16>()
+            .0
+            .iter()
+            .skip(1)
+            .any(|entry| entry[class] == 2),
+    )
 }
 
 /// Strict ISO 8601, or `None`, as for the zeros of a clock that was never set. A zone in another form, such as `GMT+2`, is left out.

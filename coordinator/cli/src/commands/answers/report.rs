@@ -1,5 +1,6 @@
 //! `imgcalc report`: writes the answer of a build, or a look at a table of answers, to one HTML file.
 
+use crate::run::privacy;
 use crate::show::output;
 use crate::show::report::{write, write_page};
 use anyhow::ensure;
@@ -25,6 +26,7 @@ pub(crate) async fn run(
 ) -> anyhow::Result<()> {
     let table = block_in_place(|| arguments.build.as_deref().map(table).transpose())?;
     let path = if let Some((place, base)) = table.flatten() {
+        base.folder().iter().for_each(|folder| privacy::keep_like(folder));
         let name = place.name();
         let path = arguments.out.unwrap_or_else(|| format!("{name}.html").into());
         let is_table = Place::of(&path.to_string_lossy()).is_ok_and(|out| out.location() == place.location());

@@ -148,8 +148,8 @@ impl Columns {
             let has = |known: &[&str]| heading.iter().any(|word| known.contains(&&**word));
             let is_taken = [cells.files, self.splits.as_ref().map(|(own, _)| *own)].contains(&Some(column))
                 || self.classes.iter().flatten().any(|&own| own == column);
-            has(&groups::WORDS)
-                && (heading.len() == 1 || has(&["id", "no", "number", "name"]))
+            let is_joined = matches!(&heading[..], [word] if word.strip_suffix("id").is_some_and(|word| groups::WORDS.contains(&word)));
+            (is_joined || has(&groups::WORDS) && (heading.len() == 1 || has(&["id", "no", "number", "name"])))
                 && !is_taken
                 && (2..cells.rows.len()).contains(&count(&column))
         };

@@ -101,6 +101,8 @@ impl Walk<'_> {
             }
             let is_hidden = is_hidden || is_clutter(&found.file_name().to_string_lossy());
             if is_hidden && self.scan.hidden.is_none() {
+                self.scan
+                    .overlook(&printable_path(below(self.root, &path)), path.is_dir());
                 continue;
             } else if is_hidden && is_residue(&found.file_name().to_string_lossy()) {
                 self.scan.residue.push(printable_path(below(self.root, &path)));

@@ -51,6 +51,7 @@ impl Answerer {
         base: &Base,
         images: usize,
         columns: Option<&Converted>,
+        is_new_table: bool,
     ) -> anyhow::Result<Answerer> {
         let path = &arguments.model;
         identity::before_adding(base)?;
@@ -64,6 +65,9 @@ impl Answerer {
             let facts = arguments
                 .running
                 .add_for(settings, path, arguments.size, base.url(), &name)?;
+            if is_new_table {
+                facts.check_normalisation().map_err(anyhow::Error::msg)?;
+            }
             return Answerer::of_model(arguments, &facts, base, images, columns);
         }
         let has_options =

@@ -100,30 +100,31 @@ impl Prepared {
                 Place::tidy(&base);
             }
         };
-        let checked = Answerer::open(arguments, &base, images, columns.as_ref()).and_then(|answerer| {
-            arguments.check_model(&answerer, place)?;
-            if let Some(columns) = columns.as_ref().filter(|_| is_unlisted) {
-                let has_own_white = arguments.white.is_some() && answerer.package.fit.white().is_none();
-                let why = answerer
-                    .why_files_are_needed(columns)
-                    .or(arguments
-                        .extras
-                        .get()
-                        .exif
-                        .then(|| "they have no EXIF data".into()))
-                    .or(has_own_white.then(|| "--white cannot change their pixels".into()));
-                if let Some(why) = why {
-                    bail!(
-                        "the columns alone cannot be answered, because {why}; the files in {} are needed",
-                        printable(&source_text)
-                    );
+        let checked =
+            Answerer::open(arguments, &base, images, columns.as_ref(), is_new).and_then(|answerer| {
+                arguments.check_model(&answerer, place)?;
+                if let Some(columns) = columns.as_ref().filter(|_| is_unlisted) {
+                    let has_own_white = arguments.white.is_some() && answerer.package.fit.white().is_none();
+                    let why = answerer
+                        .why_files_are_needed(columns)
+                        .or(arguments
+                            .extras
+                            .get()
+                            .exif
+                            .then(|| "they have no EXIF data".into()))
+                        .or(has_own_white.then(|| "--white cannot change their pixels".into()));
+                    if let Some(why) = why {
+                        bail!(
+                            "the columns alone cannot be answered, because {why}; the files in {} are needed",
+                            printable(&source_text)
+                        );
+                    }
                 }
-            }
-            Ok((
-                arguments.coco_labels(&source, &answerer.package.classes, &base)?,
-                answerer,
-            ))
-        });
+                Ok((
+                    arguments.coco_labels(&source, &answerer.package.classes, &base)?,
+                    answerer,
+                ))
+            });
         let (labels, mut answerer) = checked.inspect_err(tidy)?;
         let extras = arguments.extras.get();
         if extras.exif && columns.is_some() {

@@ -52,6 +52,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .as_ref()
         .or(view.as_ref().map(|view| &view.build.base))
         .context("give --base")?;
+    crate::run::privacy::keep_like_dataset(url, &arguments.name);
     let (base, manifest) = block_in_place(|| -> anyhow::Result<_> {
         let base = Base::open_existing(url)?;
         let dataset = dataset::load_by_name(&base, &arguments.name)?;

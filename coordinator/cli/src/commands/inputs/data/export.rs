@@ -32,6 +32,7 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
         "--out must be a folder on this machine, not a URL"
     );
     let base = Base::open_existing(&arguments.base)?;
+    crate::run::privacy::keep_like_dataset(base.url(), &arguments.name);
     let done = export(
         &base,
         &arguments.name,

@@ -103,8 +103,8 @@ fn originals(found: &Verified) -> String {
     if let Some(why) = found.lacking().why_keep() {
         format!("still needed: {why}")
     } else if found.parts.iter().all(|part| part.has_pixels) {
-        "not needed to read it or to make other formats; only they are sure to have tags, transparency, and more detail than the dataset's size".into()
+        "not needed to read it or to make other formats; only they are sure to have tags, transparency, files of other kinds, and more detail than the dataset's size".into()
     } else {
-        "not needed to read it in its kept formats; only they can give other formats, tags, transparency or more detail".into()
+        "not needed to read it in its kept formats; only they can give other formats, tags, transparency, files of other kinds or more detail".into()
     }
 }
