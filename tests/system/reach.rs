@@ -247,6 +247,10 @@ fn results_are_as_private_as_their_source() {
             .ok();
         let mode_of =
             |base: &str| std::os::unix::fs::MetadataExt::mode(&sandbox.path(base).metadata().unwrap());
-        assert_eq!(mode_of(base), mode_of("open") & !closed);
+        let out = format!("{base}-files");
+        sandbox
+            .imgcalc(&["data", "export", "photos", "--base", base, "--out", &out])
+            .ok();
+        assert_eq!([mode_of(base), mode_of(&out)], [mode_of("open") & !closed; 2]);
     }
 }

@@ -165,6 +165,15 @@ fn every_record_of_a_rotation_is_applied_but_a_stored_file_keeps_its_pixels() {
     let start = memchr::memmem::find(&png, b"eXIf").unwrap() - 4;
     let end = png.len() - 12;
     png[start..end].rotate_left(12 + short.len());
+    let mut tiff = std::io::Cursor::new(Vec::new());
+    let mut encoder = tiff::encoder::TiffEncoder::new(&mut tiff).unwrap();
+    let mut page = encoder
+        .new_image::<tiff::encoder::colortype::RGB8>(40, 30)
+        .unwrap();
+    page.encoder()
+        .write_tag(tiff::tags::Tag::Unknown(700), &b"<a tiff:Orientation='6'/>"[..])
+        .unwrap();
+    page.write_data(&[9; 40 * 30 * 3]).unwrap();
     let xmp: &[u8] = b"http://ns.adobe.com/xap/1.0/\0";
     for (file, is_odd) in [
         (in_jpeg(&[b"Exif\0\0", &short]), false),
@@ -173,6 +182,7 @@ fn every_record_of_a_rotation_is_applied_but_a_stored_file_keeps_its_pixels() {
         (in_jpeg(&[xmp, b"<tiff:Orientation>6</tiff:Orientation>"]), true),
         (webp, true),
         (png, true),
+        (tiff.into_inner(), true),
     ] {
         let decoded = decode(&file, None, None).unwrap();
         assert_eq!(

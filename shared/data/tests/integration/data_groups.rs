@@ -48,6 +48,10 @@ fn the_largest_groups_of_a_table_stay_whole_unless_that_is_refused() {
     });
     assert!(!shares_a_patient(&splits(folder.path(), "")));
     assert!(shares_a_patient(&splits(folder.path(), "group-column=none")));
+    table(folder.path(), "label,PATIENTID", |image| {
+        format!("c{},{}", image % 2, image / OF_PATIENT)
+    });
+    assert!(!shares_a_patient(&splits(folder.path(), "")));
 }
 
 #[test]
