@@ -129,7 +129,7 @@ pub struct Scan {
     /// With those, the names of what [`is_residue`] holds for.
     pub residue: Vec<String>,
     /// Hidden images and folders, if hidden files are not wanted.
-    pub(crate) overlooked: Vec<String>,
+    pub overlooked: Vec<String>,
     /// Names that contain backslashes.
     pub backslashes: Vec<String>,
     /// The paths of the links on this machine that were followed.
