@@ -124,7 +124,7 @@ fn ordinary_files_keep_their_names_and_are_those_that_a_build_measures() {
     }
     assert_eq!(contents(&sandbox, "photos"), source);
     let verify = || run(&sandbox, &format!("{line} --verify"));
-    assert!(verify().refused().contains("1 of its 61 files"));
+    assert!(verify().refused().contains("at least 1 of its files"));
     std::fs::write(sandbox.path("photos/checks/bad.png"), jpeg(0)).unwrap();
     assert_eq!(
         [(); 2].map(|()| run(&sandbox, line).json()["new"]["images"].clone()),

@@ -313,7 +313,7 @@ fn the_parser_accepts_every_command_line_of_the_guides() {
             let line = [" #", " |", " >", " <", " &"]
                 .iter()
                 .fold(line, |line, end| line.split(end).next().unwrap_or(line));
-            if !line.contains(['$', '…', '`']) {
+            if !line.contains(['$', '…', '`', '▶']) {
                 // The words before `--help` are parsed, and nothing is done.
                 let parsed = programs::run(
                     Command::new("sh")

@@ -249,7 +249,7 @@ fn unusable_sources_are_refused_with_a_reason() {
     write(&path("labels.csv"), b"2.png,cat");
     refused("labels.csv names none of the images; there is no 2.png");
     write(&path("labels.csv"), b"\xFF\xFE\0\x001\0\0\0");
-    refused("labels.csv is UTF-32; save it as UTF-8");
+    refused("labels.csv has a NUL character, as UTF-32");
     write(&path("labels.csv"), b"file,age,place\n1.png,3,here");
     refused("labels.csv does not say which of `age`, `place` holds the classes");
     write(
