@@ -200,7 +200,7 @@ def a_predictor_warns_of_what_it_assumes():
         predictor = imgcalc.Predictor("m.onnx", kind="classifier", mean=[0.485, 0.456, 0.406], threshold=0.9, model_classes=["a", "b, c", "d"])
         (answer,) = predictor.predict(["deep.png"])
     assert predictor.classes[1] == "b, c" and answer.name is None and answer.confidence < 0.9
-    assert "--mean 0.485" in str(said[0].message) and "white=" in str(said[1].message)
+    assert "--resize stretch" in str(said[0].message) and "white=" in str(said[1].message)
 
 
 if __name__ == "__main__":
