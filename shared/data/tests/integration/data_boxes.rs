@@ -119,7 +119,10 @@ fn what_cannot_be_read_is_named() {
             "labels/train/1.txt: line 2",
         ),
         (yolo("names: [a, b", LINE), "repair data.yaml"),
-        (yolo("names: [a, b]\nx: &x [*x]", LINE), "repair data.yaml: recursive"),
+        (
+            yolo("names: [a, b]\nx: &x [*x]", LINE),
+            "repair data.yaml: recursive",
+        ),
         (yolo("names: {0: a, 2: b}", LINE), "without gaps"),
         (voc(&XML[..150]), "repair Annotations/1.xml"),
         (voc(&XML.replace("9.0", "nan")), "not a number"),

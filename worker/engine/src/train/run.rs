@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use tch::{Device, Kind, Tensor};
 
-/// Minimum number of progress reports per epoch, if it has that many steps.
+/// Minimum number of progress reports per epoch of plain steps, if it has that many.
 const REPORTS: u64 = 8;
 /// Maximum number of steps between two reads of the loss. Each read waits for the device.
 const STEPS_UNSEEN_MAX: u64 = 16;
@@ -233,7 +233,9 @@ impl<'a> Run<'a> {
             feeds
                 .train
                 .epoch(self.course.hyper.seed, pass as u32 + 1, feeds.window_bytes, first)?;
-        let every = (self.steps / REPORTS).clamp(1, STEPS_UNSEEN_MAX);
+        // A graph's step is so short that reading the loss would take much of a small epoch.
+        let reports = if self.has_fixed_shapes() { 2 } else { REPORTS };
+        let every = (self.steps / reports).clamp(1, STEPS_UNSEEN_MAX);
         let mut next: Option<(Tensor, Tensor)> = None;
         while self.present.step < self.steps && self.steps_done() / pass_steps == pass {
             self.obey(observer)?;
