@@ -15,7 +15,6 @@ use imgcalc_planning::methods::model::ModelSetup;
 use imgcalc_planning::methods::students::predict::{Limits, NO_STUDENTS};
 use imgcalc_planning::spec::folder;
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::{Answer, MODEL_BYTES_MAX, ModelFacts, Settings};
 use imgcalc_shared::package::{InputType, Package};
@@ -244,11 +243,11 @@ fn students_package(setup: &ModelSetup, format: Format) -> Package {
 }
 
 fn has_geometry(columns: &Converted, package: &Package) -> bool {
-    let wanted: (_, Fit, _) = (package.size, package.fit, package.channels);
-    columns
-        .parts
-        .iter()
-        .all(|part| (part.size, part.fit, part.channels) == wanted)
+    columns.parts.iter().all(|part| {
+        // A net that has seen no 16-bit images takes them with the white of the conversion.
+        let fit = package.fit.with_white(package.fit.white().or(part.fit.white()));
+        (part.size, part.fit, part.channels) == (package.size, fit, package.channels)
+    })
 }
 
 fn is_package(path: &Path) -> anyhow::Result<bool> {
