@@ -200,7 +200,7 @@ fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
 #[test]
 fn only_those_who_can_read_its_credentials_reach_a_local_search() {
     let sandbox = Sandbox::new();
-    sandbox.import_fashion("base", 400);
+    sandbox.import_fashion("base", 1000);
     let build = sandbox.build("data", &sandbox.spec("spec.toml", &Spec::long().slow()), &[]);
     let holder =
         || serde_json::from_slice::<serde_json::Value>(&fs::read(sandbox.path("data/lock")).ok()?).ok();

@@ -94,7 +94,7 @@ impl Usher {
                         output => (self.seats.values().next(), output),
                     };
                     has_failed |= matches!(output, RunnerOutput::Event(Event::Failed(_)));
-                    let _ = seat.map(|seat| seat.send(Ok(output)));
+                    let _ = seat.map(|seat| seat.send(Ok(output)).is_ok());
                 }
                 Some((seat, order)) = self.orders.recv() => match order {
                     Order::Send(request) if self.is_shared => runner.send(&Request::Seat(seat, request.into())),

@@ -121,7 +121,7 @@ fn without_strays(layout: &Layout, folders: &[Vec<&str>], counts: &[usize]) -> O
         .filter(|(_, role)| is_kept(role));
     let mut deeper = of(&Vec::from_iter(kept.map(|(names, _)| names.clone())), None);
     let stray = Role {
-        part: Some(Part::Main).filter(|_| !deeper.is_divided),
+        part: (!deeper.is_divided).then_some(Part::Main),
         class: None,
         inside: None,
     };

@@ -143,9 +143,8 @@ impl Metadata {
                 b"acTL" => self.has_more_pictures = number(body, 0)? > 1,
                 b"tEXt" | b"iTXt" | b"zTXt" => {
                     // The decoder finds XMP only before the pixels.
-                    xmp = xmp
-                        .or(Some(body)
-                            .filter(|_| self.sides.is_none() && body.starts_with(b"XML:com.adobe.xmp")));
+                    let is_found = self.sides.is_none() && body.starts_with(b"XML:com.adobe.xmp");
+                    xmp = xmp.or(is_found.then_some(body));
                     self.read_xmp(body);
                 }
                 _ => {}
