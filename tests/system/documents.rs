@@ -310,7 +310,7 @@ fn the_parser_accepts_every_command_line_of_the_guides() {
             .lines()
             .filter_map(|line| line.trim().strip_prefix("imgcalc "))
         {
-            let line = [" #", " |", " >", " <", " &"]
+            let line = [" #", " |", " >", " 2>", " <", " &"]
                 .iter()
                 .fold(line, |line, end| line.split(end).next().unwrap_or(line));
             if !line.contains(['$', '…', '`', '▶']) {

@@ -101,7 +101,8 @@ def further_columns_need_no_model():
     line = f"photos --model m.onnx {PLAIN} --kind classifier --model-classes crane,green,crane"
     _, plain = predict(line)
     summary, table = predict(f"{line} --top 3 --exif")
-    assert summary["new"] == 0 and list(table[0])[:5] == list(plain[0]) == ["file", "class", "confidence", "step", "error"]
+    # Only the photograph with a place is read again.
+    assert summary["new"] == 1 and list(table[0])[:5] == list(plain[0]) == ["file", "class", "confidence", "step", "error"]
     assert [table[0][f"class_id_{rank}"] for rank in (1, 2, 3)] == ["0", "1", "2"] and table[1]["class_id_1"] == "2"
     assert math.isclose(sum(float(table[0][f"confidence_{rank}"]) for rank in (1, 2, 3)), 1, rel_tol=1e-5)
     assert [table[0][name] for name in ("time", "latitude", "longitude")] == ["2024-05-06T07:08:09", "-33.5", "-70.26"] and not table[1]["time"]
