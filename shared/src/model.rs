@@ -116,9 +116,8 @@ pub struct ModelFacts {
 impl ModelFacts {
     /// Fails if nothing says how its input is normalised. Models of its kind differ in that, and a wrong guess gives wrong answers.
     pub fn check_normalisation(&self) -> Result<(), String> {
-        let is_guessed =
-            self.model.kind.facts().is_normalised && self.assumed.iter().any(|one| one == "--range 1");
-        if is_guessed {
+        let is_guess = |one: &String| one == "--range 1" || one == "--std 0.229,0.224,0.225";
+        if self.model.kind.facts().is_normalised && self.assumed.iter().any(is_guess) {
             return Err("the model's files do not say how its input is normalised; give the values of your training code, such as \
                  --mean 0.485,0.456,0.406 --std 0.229,0.224,0.225 for ImageNet's, or --mean 0 --std 1 for none"
                 .into());

@@ -227,18 +227,22 @@ fn only_those_who_can_read_its_credentials_reach_a_local_search() {
 #[test]
 fn results_are_as_private_as_their_source() {
     let sandbox = Sandbox::new();
-    class_folders(&sandbox.path("photos"), 12, ImageFormat::Png);
-    for (mode, base, closed) in [(0o755, "open", 0), (0o750, "team", 0o007), (0o700, "own", 0o077)] {
-        fs::set_permissions(
-            sandbox.path("photos"),
-            std::os::unix::fs::PermissionsExt::from_mode(mode),
-        )
-        .unwrap();
+    class_folders(&sandbox.path("home/photos"), 12, ImageFormat::Png);
+    for (home, photos, base, closed) in [
+        (0o711, 0o755, "open", 0),
+        (0o755, 0o750, "team", 0o007),
+        (0o755, 0o700, "own", 0o077),
+        (0o700, 0o755, "at-home", 0o077),
+    ] {
+        for (folder, mode) in [("", 0o755), ("home", home), ("home/photos", photos)] {
+            let mode = std::os::unix::fs::PermissionsExt::from_mode(mode);
+            fs::set_permissions(sandbox.path(folder), mode).unwrap();
+        }
         sandbox
             .imgcalc(&[
                 "data",
                 "import",
-                "photos",
+                "home/photos",
                 "--name=photos",
                 "--size=8",
                 "--base",

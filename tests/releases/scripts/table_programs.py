@@ -40,7 +40,7 @@ def new_tables_have_the_same_columns_and_answers(programs: Programs) -> Any:
     shutil.rmtree(folder)
     folder.mkdir()
     # A new table needs the values that were once assumed.
-    stated = {"assumed.csv": f"{TABLES['assumed.csv']} --mean 0.485,0.456,0.406"}
+    stated = {"assumed.csv": f"{TABLES['assumed.csv']} --mean 0.485,0.456,0.406 --std 0.229,0.224,0.225"}
     tables = {table: (predict(programs, table, stated.get(table, "")), rows(programs, table)) for table in TEXT_TABLES}
     return tables, (folder / "classifier.csv").read_text("utf-8")[0]
 

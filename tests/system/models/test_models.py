@@ -159,7 +159,7 @@ def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged()
     Path("flat").mkdir()
     for file in Path("photos").glob("*/*"):
         file.rename(f"flat/<b>{file.name}")
-    line = "find flat --model plain.onnx --lose 20% --for time --store input"
+    line = "find flat --model plain.onnx --lose 20% --for time --store input --mean 0.485,0.456,0.406 --std 0.229,0.224,0.225"
     with subprocess.Popen(COMMAND + line.split(), stderr=subprocess.PIPE, text=True) as process:
         next(line for line in process.stderr if "started build" in line)
         for _ in range(600):
@@ -170,7 +170,7 @@ def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged()
     answer = ask(line)
     assert "input_bytes" not in answer["rival"]
     assert "% of the answers, and at most 20.0 %" in answer["lead"]["headline"]
-    assert "--mean 0.485,0.456,0.406" in answer["lead"]["warnings"][0]
+    assert "--filter bilinear" in answer["lead"]["warnings"][0]
     shutil.rmtree("data")
     assert ask(line)["model"]["tested"] == answer["model"]["tested"]
 
@@ -260,10 +260,12 @@ def test_what_cannot_be_used_is_refused_with_its_cause():
         ("--model plain.onnx --resize crop-20", "leaves less"),
         ("--model plain.onnx --mean 123,116,103", "--range 255"),
         ("--model plain.onnx --model-classes a,b", "3 outputs, but 2 names"),
-        ("--model plain.onnx --model-classes a,b,c --class-level 1", '"blue" is not one of the model\'s classes'),
-        ("--model plain.onnx --limit 10", "at least 20 images"),
+        ("--model plain.onnx --mean 0 --std 1 --model-classes a,b,c --class-level 1", '"blue" is not one of the model\'s classes'),
+        ("--model plain.onnx --mean 0 --std 1 --limit 10", "at least 20 images"),
         ("--net plain.onnx", "--model"),
         ("--weights plain.onnx", "--model"),
+        ("--model plain.onnx", "how its input is normalised"),
+        ("--model plain.onnx --mean 0.5", "how its input is normalised"),
         ("--mean 0.5", "--model"),
         ("--store input", "--model"),
     ]:

@@ -84,9 +84,9 @@ def scores_beside_boxes_are_read_in_each_layout():
     ]
     for number, (scores, boxes, options) in enumerate(layouts):
         save("m.onnx", scores=scores, boxes=boxes)
-        _, table = predict(f"photos --model m.onnx --per-object --mean 0 {options}", f"{number}.csv")
+        _, table = predict(f"photos --model m.onnx --per-object --mean 0 --std 1 {options}", f"{number}.csv")
         assert [(row["class"], row["confidence"], box(row)) for row in table] == [("face", "0.9", [32, 8, 96, 32])], (number, table)
-    assert len(predict(f"photos --model m.onnx --per-object --mean 0 {options} --iou 0.99")[1]) == 2
+    assert len(predict(f"photos --model m.onnx --per-object --mean 0 --std 1 {options} --iou 0.99")[1]) == 2
     save("m.onnx", scores=layouts[0][0], boxes=centres - 0.5)
     assert "offsets from priors" in run("predict photos --model m.onnx --out u.csv", 1).stderr
 

@@ -23,11 +23,26 @@ pub(crate) fn keep_like_dataset(base: &str, name: &str) {
 
 /// The bits of a mode for those who cannot read it. An object store has no modes.
 fn closed_to(source: &Path) -> u32 {
-    let Ok(found) = source.metadata() else { return 0 };
+    let Ok(source) = source.canonicalize() else {
+        return 0;
+    };
+    let modes = Vec::from_iter(
+        source
+            .ancestors()
+            .filter_map(|path| Some(path.metadata().ok()?.mode())),
+    );
+    // It takes the right to read the source, and to enter each folder above it.
+    let is_open = |class: u32| {
+        let rights = std::iter::once(0o444).chain(std::iter::repeat(0o111));
+        modes
+            .iter()
+            .zip(rights)
+            .all(|(mode, right)| mode & right & class != 0)
+    };
     // A member of the group may read it as one of the others.
-    [(0o044, 0o070), (0o004, 0o007)]
-        .into_iter()
-        .filter(|(reads, _)| found.mode() & reads == 0)
-        .map(|(_, class)| class)
-        .sum()
+    match (is_open(0o077), is_open(0o007)) {
+        (_, true) => 0,
+        (true, false) => 0o007,
+        (false, false) => 0o077,
+    }
 }

@@ -31,6 +31,7 @@ impl Args {
         let base = self.base(data_dir)?;
         let model = name_of("model", &place.to_string_lossy());
         let facts = self.running.add(place, self.size, base.url(), &model)?;
+        facts.check_normalisation().map_err(anyhow::Error::msg)?;
         if self.speed.faster {
             crate::run::model::say_drop_in_limits(&facts);
             let mut table = self.faster_table(Some(&facts), data_dir)?;
