@@ -4,7 +4,7 @@ DEMO := target/demo
 # Whether to install the libraries for a GPU. By default, only if this machine has NVIDIA's driver.
 GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
-.PHONY: help setup setup-test setup-test-all setup-lint build build-tests build-tests-all wheel wasm demo test test-all docs site release-fixture faults fuzz \
+.PHONY: help setup setup-test setup-test-all setup-lint build build-tests build-tests-all wheel wasm demo test test-all docs site faults fuzz \
 	lint python-release pack-gpu-check bench-accuracy clean-demo simulate simulate-days dataset-sequences
 
 help:
@@ -18,7 +18,6 @@ help:
 	@echo "                     and JOBS=n runs n in parallel"
 	@echo "make docs            write the page of commands from the help, and the tables of benchmarks from their data"
 	@echo "make site            render the manual, with search and the Python reference, in target/site"
-	@echo "make release-fixture record what this commit stores and offers, in tests/releases; make test-all then checks it for good"
 	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (a few minutes each), IMGCALC_TEST_SEED=s replays a run"
 	@echo "make fuzz            search for bytes that break the readers; MINUTES=n for each target, TARGET=name JOBS=n MERGE=1"
 	@echo "make lint            check formatting, lints, types, links in doc comments, and the licences of dependencies"
@@ -101,10 +100,6 @@ site: set-up-site
 	mkdir -p target/site-work/pages
 	PYTHONPATH="$(CURDIR)/.deps/site" python3 -m sphinx -q -W -c docs/site -d target/site-work/cache target/site-work/pages target/site
 
-release-fixture: python-release set-up-pytorch-cpu set-up-pretrained set-up-pyarrow set-up-zstandard
-	deps="$(CURDIR)/.deps"; PYTHONPATH="$$deps/pretrained:$$deps/onnxruntime:$$deps/python-release:$$deps/pyarrow:$$deps/zstandard" \
-		.deps/pytorch-cpu/bin/python3 -B tests/releases/scripts/record.py target/release
-
 faults: build-tests set-up-python set-up-fashion-mnist
 	IMGCALC_FAULT_ROUNDS=$(or $(ROUNDS),10) $(NEXTEST) --profile long --no-capture extended::faults::
 
@@ -115,8 +110,6 @@ lint: setup-lint
 	python3 -B .ci/lint.py
 	.deps/lint/bin/hadolint cluster/image/Dockerfile
 	cargo fmt --all --check
-# A macro declares the search methods, so cargo does not find their files.
-	rustfmt --edition 2024 --check coordinator/planning/src/methods/*/mod.rs
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path shared/data/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check

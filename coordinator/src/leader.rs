@@ -6,12 +6,12 @@
 //! propose, and the answers that are waiting for them, come out.
 
 mod agenda;
+mod answers;
 mod attempts;
 mod bill;
 mod budgets;
 mod builds;
 mod classes;
-mod conversions;
 mod core;
 mod display;
 mod exclusions;

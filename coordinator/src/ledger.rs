@@ -16,9 +16,9 @@ mod state;
 mod tests;
 
 pub use command::{Command, Ending, Record, Wanted};
-pub use decision::{Decision, FIRST_FORMAT, FORMAT, Logged};
+pub use decision::{Decision, FIRST_FORMAT, FORMAT, Logged, PREVIOUS_FORMAT};
 pub use effect::Effect;
 pub use state::{
     Account, Attempt, BuildPhase, BuildState, Fleet, Machine, Reading, RentedPool, Sharing, State,
-    TaskRecord, TaskState,
+    TaskRecord, TaskState, plan_of,
 };

@@ -10,12 +10,13 @@ pub(crate) use job::JobTally;
 pub use job::{FailedAttempt, JobSummary, JobView};
 pub use needs::{Removal, build_needs, needs};
 
-use crate::ledger::{Attempt, BuildPhase, Ending, State, TaskRecord, TaskState};
+use crate::ledger::{Attempt, BuildPhase, Ending, State, TaskRecord, TaskState, plan_of};
 use crate::replica::PeerId;
 use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::plan::{Ended, Plan, Planned, Results, plan};
+use imgcalc_planning::stored::StoredAnswer;
 use imgcalc_shared::attempt::{Progress, Reads, Warnings};
 use imgcalc_shared::task::{FailureClass, TaskId};
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,9 @@ pub struct BuildView {
     pub id: BuildId,
     pub build: Build,
     pub phase: BuildPhase,
+    /// `None` until a search of an earlier release is migrated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer: Option<StoredAnswer>,
     /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
     /// How tasks ended: those in the build's plan, and the task whose weights the build starts from, if any.
@@ -43,8 +47,6 @@ pub struct BuildView {
     /// What workers have reported to this leader.
     #[serde(default)]
     pub warnings: Warnings,
-    /// All zero from a coordinator before version 0.5.0.
-    #[serde(default)]
     pub spending: Spending,
 }
 
@@ -180,7 +182,7 @@ impl TaskAttempts {
 impl BuildView {
     /// The view of a build in the ledger. Only a live coordinator knows what is `running`.
     pub fn of(state: &State, id: &BuildId, running: Vec<RunningAttempt>) -> Option<BuildView> {
-        let plan = plan(state.search(id)?, state);
+        let plan = state.plan(id)?;
         BuildView::with_tasks(state, id, running, &plan.tasks)
     }
 
@@ -221,6 +223,7 @@ impl BuildView {
             id: id.clone(),
             build: own.clone(),
             phase: build.phase.clone(),
+            answer: build.answer.clone(),
             submitted_at_ms: build.submitted_at_ms,
             results: BTreeMap::new(),
             attempts: Vec::new(),
@@ -249,9 +252,14 @@ impl BuildView {
         state_word(Some(&self.build), &self.phase)
     }
 
-    /// Derives the plan from this view.
+    /// Whether today's planner finds the same answer in its results. Otherwise, to measure its times again would repeat its search.
+    pub fn can_be_retimed(&self) -> bool {
+        !self.plan().complete || plan(&self.build, &self.results).complete
+    }
+
+    /// Its tasks and findings: the stored ones if it is sealed.
     pub fn plan(&self) -> Plan {
-        let mut plan = plan(&self.build, &self.results);
+        let mut plan = plan_of(&self.build, self.answer.as_ref(), &self.results);
         if let Some(found) = plan.findings.faster_mut() {
             found.looks += self.other_looks;
             found.search_seconds = found.measured.as_ref().map(|measured| {
@@ -303,7 +311,7 @@ impl Overview {
                     ) => (*tasks, *tasks),
                     (_, Some(counts)) => counts,
                     (_, None) => match &build.build {
-                        AnyBuild::Search(search) => plan(search, state).counts(),
+                        AnyBuild::Search(search) => plan_of(search, build.answer.as_ref(), state).counts(),
                         AnyBuild::Job(job) => JobTally::of(state, id, job).counts(),
                     },
                 };

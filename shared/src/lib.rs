@@ -13,7 +13,6 @@ pub mod envelope;
 pub mod field;
 #[cfg(unix)]
 pub mod location;
-pub mod release;
 
 pub mod format;
 

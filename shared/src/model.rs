@@ -29,7 +29,6 @@ use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
 use crate::fit::{Filter, Frame, Resize};
 use crate::format::Size;
-use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -130,19 +129,6 @@ impl Model {
     /// What it says about an image.
     pub fn answer(&self) -> Answer {
         self.kind.facts().answer
-    }
-
-    /// The first release that can read it.
-    pub fn release(&self) -> Release {
-        let has_options = self.whole_files || self.padded.is_some() || !self.rules.are_default();
-        Release::of_all([
-            self.kind.facts().release,
-            self.resize.frame.release(),
-            Release::V0_3.when(has_options),
-            Release::V0_4.when(self.via_input || self.rules.scale.is_some() || self.rules.scaled_jpeg),
-            Release::V0_4.when(!self.detected.is_empty()),
-            Release::V0_5.when(self.rules.iou.is_some()),
-        ])
     }
 
     /// The size of the pictures in a format.

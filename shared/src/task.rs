@@ -62,13 +62,11 @@ pub use teach::{Features, Taught, TeachStep, TeachTask, Teaching, Unlabelled, Vi
 pub use train::{EpochPoint, EpochRange, MirrorLoss, Mirrors, TrainTask, Trained};
 pub use versions::Versions;
 
-use crate::dataset::{ObjectRef, Subset};
+use crate::dataset::ObjectRef;
 use crate::digest::Digest;
-use crate::format::{Family, Format, Size, Table};
+use crate::format::{Family, Size, Table};
 use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess, InferenceTime};
-use crate::release::Release;
 use crate::serving::Serving;
-use crate::training::Net;
 use kind::Kind;
 use serde::{Deserialize, Serialize};
 
@@ -284,66 +282,10 @@ impl Task {
         }
     }
 
-    /// The first release whose workers read its inputs, if they run its kind.
-    pub fn release(&self) -> Release {
-        use Release::{A55b8344, E82cca72, V0_3};
-        let images = |images: Subset| E82cca72.when(images != images.at_start());
-        let net = |net: &Net| net.release();
-        let formats = |all: &[Format]| Release::of_all(all.iter().map(|&one| Input::Format(one).release()));
-        let storages = |all: &[Storage]| Release::of_all(all.iter().map(|one| one.input().release()));
-        match self {
-            Task::Columns(task) => Release::of_all([
-                images(task.images),
-                formats(&task.formats),
-                E82cca72.when(task.row_groups.is_some()),
-            ]),
-            Task::Train(task) => Release::of_all([
-                images(task.images),
-                net(&task.net),
-                task.input.release(),
-                V0_3.when(task.lessons.is_some()),
-                Release::V0_6.when(task.hyper.tuning.is_some()),
-                Release::V0_4.when(task.lessons.as_ref().is_some_and(|own| own.has_recipe())),
-                E82cca72.when(!task.hyper.measure.is_plain() || !task.mix.is_empty()),
-                A55b8344.when(task.net.detector().is_some() && !task.mix.is_empty()),
-            ]),
-            Task::Evaluate(task) => Release::of_all([
-                net(&task.net),
-                task.input.release(),
-                A55b8344.when(task.groups.is_some()),
-                Release::V0_6.when(task.confusions),
-            ]),
-            Task::ProfileAccess(task) => formats(&task.formats),
-            Task::ProfileFiles(task) => task.files.input().release().max(Release::V0_5.when(task.packed)),
-            Task::ProfileExecute(task) => net(&task.net).max(Release::V0_4.when(task.cpu_time)),
-            Task::ProfileTraining(task) => net(&task.net).max(Release::V0_4.when(task.cpu_time)),
-            Task::ProfileAlternating(task) => Release::of_all([
-                net(&task.net),
-                storages(&task.storages),
-                Release::V0_5.when(task.reference_net.is_some()),
-                Release::V0_6.when(task.on_source || task.serving.is_some() || task.is_net_only),
-                Release::V0_7.when(
-                    task.serving
-                        .is_some_and(|serving| serving.batch > Serving::BATCH_MAX),
-                ),
-                task.reference_net.as_ref().map_or(Release::Af1066c7, net),
-            ]),
-            Task::Teach(_) => Release::V0_6,
-            Task::Sizes(task) => storages(&task.storages),
-            Task::Proxies(task) => images(task.images).max(net(&task.net)),
-            Task::Embed(task) => images(task.images).max(V0_3.when(task.embedding.pictures)),
-            Task::Supernet(task) => images(task.images).max(E82cca72.when(!task.hyper.measure.is_plain())),
-            Task::Score(task) => Release::of_all([
-                task.input.release(),
-                A55b8344.when(task.counts_scored_images),
-                Release::V0_6.when(task.has_margins),
-            ]),
-            Task::Table(task) => A55b8344.when(task.steps == 0),
-            Task::Model(task) => task.release(),
-            Task::Convert(task) if task.step.is_of_table() => Release::V0_4,
-            Task::Convert(task) => A55b8344.max(V0_3.when(task.run.is_some())),
-            Task::Prediction(_) | Task::Conversion(_) => Release::V0_5,
-        }
+    /// Whether programs of the previous release cannot read it.
+    pub fn is_new(&self) -> bool {
+        let is_large = |serving: Serving| serving.batch > Serving::BATCH_MAX;
+        matches!(self, Task::ProfileAlternating(task) if task.serving.is_some_and(is_large))
     }
 
     /// The number of GPUs that it is planned for. It also runs on fewer.
@@ -362,11 +304,6 @@ impl Task {
     /// Hashes the inputs and a version of the kind.
     pub fn id_at(&self, version: u32) -> TaskId {
         TaskId(Digest::of_value(&("imgcalc-task", version, self)))
-    }
-
-    /// See [`ConvertTask::is_beside`].
-    pub fn is_beside(&self, other: &ConvertTask) -> bool {
-        matches!(self, Task::Convert(task) if task.is_beside(other))
     }
 
     /// The dataset that the task reads, if any.

@@ -20,7 +20,6 @@ pub use stages::{MobileStage, ResnetStage};
 pub use truncated::WholeNet;
 pub use tuning::{Tuning, TuningSteps};
 
-use crate::release::Release;
 use serde::{Deserialize, Serialize};
 
 /// A neural network to train.
@@ -114,22 +113,6 @@ impl Net {
         Net::EfficientnetB3 {},
         Net::ShufflenetV2X1_0 {},
     ];
-
-    /// The first release that can read it.
-    pub fn release(&self) -> Release {
-        Release::A55b8344
-            .when(self.has_anchors())
-            .max(Release::V0_3.when(matches!(self, Net::Plain { .. })))
-            .max(Release::V0_4.when(matches!(self, Net::MobilenetV4ConvSmall {})))
-            .max(match self {
-                Net::Truncated { whole, .. } => Release::V0_5.max(Release::V0_6.when(whole.is_of_timm())),
-                Net::Zoomed { .. }
-                | Net::Mobilenetv3Small100 {}
-                | Net::Mobilenetv3Large100 {}
-                | Net::EfficientnetB0 {} => Release::V0_6,
-                _ => Release::Af1066c7,
-            })
-    }
 
     /// The classifier whose first layers it uses, and whose weights it can start from, if it is a detector, truncated or zoomed.
     pub fn backbone(&self) -> Option<Net> {

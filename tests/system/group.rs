@@ -246,7 +246,7 @@ fn a_data_directory_of_another_peer_or_group_is_refused() {
         let flags = [
             "--data-dir",
             "data",
-            "serve",
+            "coordinator",
             "--listen",
             "127.0.0.1:0",
             "--id",

@@ -255,6 +255,11 @@ fn results_are_as_private_as_their_source() {
         sandbox
             .imgcalc(&["data", "export", "photos", "--base", base, "--out", &out])
             .ok();
-        assert_eq!([mode_of(base), mode_of(&out)], [mode_of("open") & !closed; 2]);
+        let (encoded, format) = (format!("{base}-encoded"), "--format=1x1-b8-square-k2-q20");
+        sandbox
+            .imgcalc(&["encode", "home/photos", format, "--out", &encoded])
+            .ok();
+        let modes = [base, &out, &encoded].map(mode_of);
+        assert_eq!(modes, [mode_of("open") & !closed; 3]);
     }
 }

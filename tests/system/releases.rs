@@ -1,4 +1,4 @@
-//! Checks that the programs open what earlier releases stored, and offer what they offered. The checks themselves are in
+//! Checks that the programs open what earlier releases stored. The checks themselves are in
 //! `tests/releases/scripts`.
 
 use imgcalc_tests::programs::{self, ProgramOutput};
@@ -87,7 +87,6 @@ parts_hold! {
         work: 9, design: 14, hub: 3, python: 17, model: 9, data: 11, faster: 13, receipts: 6,
         tables: 9, proofs: 4, protection: 6, parquet: 1
     }
-    // The part `anew` runs in `in_an_empty_folder::joint`.
     of_3ae3580c {
         work: 9, design: 14, hub: 3, python: 18, model: 10, data: 11, faster: 13, receipts: 6,
         tables: 9, protection: 6, parquet: 2, joint: 6, budgets: 3, killed: 3, truncated: 2, reuse: 4, heads: 2
@@ -105,29 +104,6 @@ fn of_60e7099b() {
     sandbox.assert_nothing_runs("the check");
 }
 
-fn assert_sequence_works(name: &str) {
-    let sandbox = Sandbox::new();
-    let printed = run_script(&sandbox, full_python(), "replay.py", &["--only", name])
-        .ok()
-        .stdout;
-    assert!(printed.contains("1 of 1 sequences work"), "{printed}");
-    sandbox.assert_nothing_runs("the replay");
-}
-
-/// Makes a test of each sequence of released commands. `.ci/rotation.toml` names these tests.
-macro_rules! sequences_work {
-    ($($name:ident),+) => {
-        mod in_an_empty_folder {
-            $(#[test]
-            fn $name() {
-                super::assert_sequence_works(stringify!($name));
-            })+
-        }
-    };
-}
-
-sequences_work!(files, searches, design, model, faster, tables, joint);
-
 fn release_of(module: &str) -> &str {
     module.trim_start_matches("of_")
 }
@@ -141,7 +117,7 @@ fn every_recorded_release_has_its_tests() {
     for file in files(&releases::folder("")) {
         let is_tested = |release| file.starts_with(releases::folder(release));
         assert!(
-            !file.ends_with("surface.txt") || tested_releases().into_iter().any(is_tested),
+            !file.ends_with("answers.jsonl") || tested_releases().into_iter().any(is_tested),
             "add the release of {} to parts_hold!",
             file.display()
         );
@@ -154,8 +130,22 @@ fn released_answers_stay_the_same() {
 }
 
 #[test]
-fn released_names_still_work() {
-    assert_holds(plain_python(), &["--only", "surface"], &tested_releases());
+fn a_killed_migration_seals_every_finished_search_and_changes_no_answer() {
+    let releases = [tested_releases(), vec!["60e7099b"]].concat();
+    let folders = Vec::from_iter(
+        releases
+            .iter()
+            .map(|release| releases::folder(release).display().to_string()),
+    );
+    let arguments = Vec::from_iter(folders.iter().map(String::as_str).chain(["--only", "migration"]));
+    let sandbox = Sandbox::new();
+    let printed = run_script(&sandbox, plain_python(), "check.py", &arguments)
+        .ok()
+        .stdout;
+    assert!(
+        printed.lines().count() == releases.len() && !printed.contains(": 0 of"),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -170,7 +160,7 @@ fn every_program_names_its_version_and_commit() {
 }
 
 #[test]
-fn a_changed_answer_and_a_name_that_is_gone_are_found() {
+fn a_changed_answer_is_found() {
     let sandbox = Sandbox::new();
     releases::unpack("af1066c7", &sandbox.path(""));
     let weights = sandbox.imgcalc(&["weights", "--base", "base", "--json"]).json();
@@ -182,39 +172,17 @@ fn a_changed_answer_and_a_name_that_is_gone_are_found() {
         answer(json!([{ "gone": null }])),
         answer(json!([])),
     ];
-    let gone = [
-        "command imgcalc gone",
-        "command imgcalc status gone",
-        "command imgcalc status --gone",
-        "command imgcalc data import --on-bad=gone",
-        "command imgcalc-worker $IMGCALC_GONE",
-        "spec net = { name = \"small_resnet\", gone = 0 }",
-        "spec method = \"gone\"",
-        "pools pool = [{ gone = 0 }]",
-        "page-route POST /api/builds/{build}/gone",
-        "page-route POST /api/overview",
-        "host-route GET /v2/gone",
-        "host-metric imgcalc_host_images gauge",
-        "coordinator-metric imgcalc_builds {gone}",
-        "metric pool_paused counter",
-        "variable IMGCALC_GONE",
-        "grpc imgcalc.v1.RegisterRequest string name = 3",
-        "python imgcalc.encode(format) at 0",
-        "c void imgcalc_free(imgcalc_file *file)",
-        "javascript class Host.gone",
-    ];
     let release = sandbox.path("changed");
     let archive = "fixture.tar.gz";
     std::fs::create_dir(&release).unwrap();
     std::fs::copy(releases::folder("af1066c7").join(archive), release.join(archive)).unwrap();
     std::fs::write(release.join("answers.jsonl"), answers.join("\n")).unwrap();
-    std::fs::write(release.join("surface.txt"), gone.join("\n")).unwrap();
 
     let output = run_script(
         &sandbox,
         plain_python(),
         "check.py",
-        &["changed", "--only=answers", "--only=surface"],
+        &["changed", "--only=answers"],
     );
     let changed = [
         format!("[0].bytes is {bytes} instead of {}", bytes + 1),
@@ -222,40 +190,8 @@ fn a_changed_answer_and_a_name_that_is_gone_are_found() {
         "the answer has 1 elements instead of 0".into(),
     ];
     let changed = changed.map(|how| format!("imgcalc weights --base base: {how}"));
-    let gone = gone.map(|name| format!("{name}: it is gone"));
     let lines = output.stdout.lines();
     let broken: Vec<&str> = lines.filter_map(|line| line.strip_prefix("BROKEN ")).collect();
-    assert_eq!(broken, [&changed[..], &gone].concat(), "{}", output.stderr);
+    assert_eq!(broken, changed, "{}", output.stderr);
     assert_eq!(output.code, Some(1));
-}
-
-#[test]
-fn a_field_that_is_gone_from_a_replayed_command_is_found() {
-    let sandbox = Sandbox::new();
-    let inspect = "files: imgcalc inspect inputs/spot.1x1-b8-k4-q50.ic";
-    let fields = format!("{inspect}\n    . format:string bytes:string gone:any\nfiles: imgcalc gone\n");
-    std::fs::create_dir(sandbox.path("changed")).unwrap();
-    std::fs::write(sandbox.path("changed/fields.txt"), fields).unwrap();
-
-    let arguments = ["changed/fields.txt", "--only=files"];
-    let output = run_script(&sandbox, plain_python(), "replay.py", &arguments);
-    let expected = [
-        "BROKEN files: the fields of its JSON have changed",
-        &format!("    changed {inspect}: .bytes has the type number instead of string"),
-        &format!("    changed {inspect}: .gone is gone"),
-        "    changed files: imgcalc gone: it was not run, or printed nothing",
-        "0 of 1 sequences work",
-    ];
-    let lines: Vec<&str> = output.stdout.lines().collect();
-    assert_eq!(lines, expected, "{}", output.stderr);
-    assert_eq!(output.code, Some(1));
-}
-
-#[test]
-fn the_comparison_of_fields_allows_what_varies_between_runs() {
-    let script = root().join("tests/releases/scripts/json_fields.py");
-    let printed = programs::run(plain_python().args(["-m", "doctest", "-v"]).arg(script))
-        .ok()
-        .stdout;
-    assert!(printed.contains("5 passed"), "{printed}");
 }

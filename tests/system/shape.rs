@@ -89,9 +89,6 @@ const FOLDERS: [&str; 7] = [
     "worker",
 ];
 
-/// The modules of the planner that have a part in several layers. [`methods`] checks who uses them.
-const ACROSS_LAYERS: [&str; 2] = ["methods", "released"];
-
 /// Words that must not occur in the code of pure crates.
 const IMPURE: [&str; 14] = [
     "async ",
@@ -295,7 +292,7 @@ fn check_order_of_modules(source: &Path) {
             .with_extension("");
         let path = relative.to_string_lossy().replace('/', "::");
         let module = layer_of(&path);
-        if module == "lib" || ACROSS_LAYERS.contains(&module) {
+        if module == "lib" || methods::is_test(&relative) {
             continue;
         }
         let place = *order
@@ -312,14 +309,11 @@ fn check_order_of_modules(source: &Path) {
                 shown(&file)
             );
             let used = layer_of(rest);
-            if ACROSS_LAYERS.contains(&used) {
-                continue;
-            }
             let above = order
                 .get(used)
                 .unwrap_or_else(|| panic!("{}: lib.rs does not declare {used}", shown(&file)));
             assert!(
-                *above <= place || used == "made_up" && file.ends_with("tests.rs"),
+                *above <= place,
                 "{} uses {used}, which is below {module} in lib.rs",
                 shown(&file)
             );

@@ -22,8 +22,8 @@ use imgcalc_data::{Base, attempts};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{
-    ColumnsTask, ConvertTask, Failure, FailureClass, FasterStep, ModelStep, ModelTask, Outcome,
-    PredictionStep, SizesTask, Task, TaskId,
+    ColumnsTask, Failure, FailureClass, FasterStep, ModelStep, ModelTask, Outcome, PredictionStep, SizesTask,
+    Task, TaskId,
 };
 use jobs::JobTask;
 
@@ -34,7 +34,8 @@ pub use model::{drop_in, pairs, student_values};
 /// What does a task.
 enum Stage<'a> {
     Columns(&'a ColumnsTask),
-    Convert(&'a ConvertTask),
+    /// Only stored ledgers have such tasks.
+    Obsolete,
     Job(JobTask<'a>),
     Sizes(&'a SizesTask),
     Model(&'a ModelTask),
@@ -44,7 +45,7 @@ enum Stage<'a> {
 fn stage_of(task: &Task) -> Stage<'_> {
     match task {
         Task::Columns(task) => Stage::Columns(task),
-        Task::Convert(task) => Stage::Convert(task),
+        Task::Convert(_) => Stage::Obsolete,
         Task::Prediction(task) => Stage::Job(JobTask::Prediction(task)),
         Task::Conversion(task) => Stage::Job(JobTask::Conversion(task)),
         Task::Sizes(task) => Stage::Sizes(task),
@@ -102,7 +103,6 @@ pub struct Context {
     threads: u16,
     /// The model of the most recent task, if that had one.
     model: Option<model::Loaded>,
-    conversion: Option<convert::Opened>,
 }
 
 impl Context {
@@ -111,7 +111,6 @@ impl Context {
             base,
             threads,
             model: None,
-            conversion: None,
         }
     }
 
@@ -119,16 +118,6 @@ impl Context {
     pub fn make_room_for(&mut self, task: &Task) {
         if !matches!(task, Task::Model(_)) {
             self.model = None;
-        }
-        self.conversion
-            .take_if(|_| !matches!(stage_of(task), Stage::Convert(_)));
-    }
-
-    /// The outcome of a portion of a pass. That is not to blame for an outage of the base, and waits as the build's other tasks do.
-    fn passed(&self, result: Result<(), Failure>) -> Result<Outcome, Failure> {
-        match result {
-            Err(failure) if self.base.shares_outage(&failure) => Err(Failure::machine(failure.message)),
-            other => other.map(|()| Outcome::Converted),
         }
     }
 }
@@ -151,11 +140,9 @@ impl Stages for Context {
         self.make_room_for(task);
         match stage_of(task) {
             Stage::Columns(task) => columns::run(&self.base, task, observer),
-            Stage::Convert(task) => {
-                let result = convert::run(task, &mut self.conversion, observer);
-                self.passed(result)
+            Stage::Obsolete | Stage::Job(_) => {
+                Err(Failure::application(format!("{task} does not belong to a base")))
             }
-            Stage::Job(_) => Err(Failure::application(format!("{task} does not belong to a base"))),
             Stage::Sizes(task) => sizes::run(&self.base, task, observer),
             Stage::Model(of_model) => model::run(of_model, task.id(), attempt, self, observer),
             Stage::Trainer => Err(not_a_trainer()),

@@ -54,7 +54,6 @@ enum Verb {
     /// Run one coordinator of a group.
     ///
     /// `serve` is another name for this command. To serve a net, use `imgcalc host`.
-    #[command(alias = "serve")]
     Coordinator(coordinator::Args),
     /// Submit a build to a group of coordinators.
     Submit(submit::Args),

@@ -1,6 +1,5 @@
 //! What several commands print: tables, progress and answers.
 
-pub(crate) mod aliases;
 pub(crate) mod answer;
 pub(crate) mod budgets;
 pub(crate) mod embedding;

@@ -1,6 +1,7 @@
 //! Advice before a build, for datasets with unequal classes or too few images of a kind.
 
 use imgcalc_planning::build::Build;
+use imgcalc_planning::confirm::recall::Classes;
 use imgcalc_planning::confirm::recall::images_needed;
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_shared::dataset::{Truth, are_unequal, class_sizes};
@@ -19,7 +20,7 @@ pub fn advice(labels: &[u16], truth: Truth, measure: Measure) -> Option<String> 
 
 /// Warns if a model's test images will be too few for the recall of a named class, or too alike for any proof.
 pub fn shortages(build: &Build, dataset: &DatasetFacts) -> Vec<String> {
-    let Some((setup, request)) = build.model.as_ref().zip(build.confirm.as_ref()) else {
+    let Some((setup, request)) = build.model().zip(build.confirm.as_ref()) else {
         return Vec::new();
     };
     let images = request.images.total() as usize;

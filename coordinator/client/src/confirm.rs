@@ -63,7 +63,7 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
     if let Some(format) = request
         .formats
         .iter()
-        .find(|format| build.model.is_none() && !build.confirms_anew() && !spans(&known, **format))
+        .find(|format| build.model().is_none() && !build.confirms_anew() && !spans(&known, **format))
     {
         anyhow::bail!(
             "the design has not learned {format}; `imgcalc explore {} --all` lists its formats",
@@ -117,17 +117,17 @@ impl Forecast {
             images = build.images.train;
         }
         Forecast {
-            is_joint: build.joint.is_some() && request.suits_joint_test(),
+            is_joint: build.joint().is_some() && request.suits_joint_test(),
             lose: request.lose,
             goal: request.goal,
             seeds: request.seeds,
             images: request.images.total(),
             unseen: request.is_unseen(build.images),
             images_wanted: request.images_wanted(),
-            model_runs: build.model.as_ref().map(|_| model_runs(build, request) as u64),
+            model_runs: build.model().map(|_| model_runs(build, request) as u64),
             cost_epochs_max: trainings as f64 * f64::from((1_u32 << build.lookahead()) - 1)
                 / f64::from(build.lookahead())
-                * f64::from(build.model.is_none())
+                * f64::from(build.model().is_none())
                 * f64::from(epochs)
                 * f64::from(images)
                 / f64::from(build.images.train),

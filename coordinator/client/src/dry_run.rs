@@ -103,13 +103,13 @@ pub fn dry_run(
     let embedding = whole.findings.embedding();
     let mut critical = whole.critical_path(&build);
     let shared_cost = shared_cost(&whole);
-    if build.design.is_some() {
+    if build.design().is_some() {
         (critical.trainings, critical.cost) = (1, shared_cost);
     }
     let spec = file.spec.completed(&surroundings)?;
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
-    let estimate = estimate.filter(|_| whole.refused.is_none() || build.joint.is_none());
+    let estimate = estimate.filter(|_| whole.refused.is_none() || build.joint().is_none());
     let seconds = estimate.as_ref().map(|estimate| estimate.seconds);
     let hours = match (&estimate, &whole.refused) {
         (Some(estimate), _) => estimate.facts(&build),
@@ -136,7 +136,7 @@ pub fn dry_run(
         families,
         buckets: build.buckets,
         buckets_sampled: build.buckets_sampled,
-        net: if build.model.is_some() {
+        net: if build.model().is_some() {
             "model"
         } else {
             build.net.name()
@@ -171,7 +171,7 @@ pub fn dry_run(
         cost_epochs: cost,
         cost_epochs_brute_force: brute_force,
     };
-    if let Some(setup) = &build.model {
+    if let Some(setup) = build.model() {
         let mut facts = words::model(setup, build.images.train);
         facts.extend(hours);
         facts.extend(["confirmation", ""].into_iter().zip(confirming));
@@ -181,7 +181,7 @@ pub fn dry_run(
     let facts = {
         let Size { height, width } = build.size;
         let (channels, classes) = (build.channels, build.classes);
-        let buckets = match (embedding, &build.sensitivity) {
+        let buckets = match (embedding, build.sensitivity()) {
             (Some(facts), _) => words::embedding(&build, facts),
             (None, Some(sensitivity)) => words::sensitivity(&build, sensitivity),
             (None, None) => {
@@ -224,13 +224,13 @@ pub fn dry_run(
             .script
             .is_some_and(|script| script.pretrained.is_some());
         facts.push(("input", words::input(&build, training, is_pretrained)));
-        let part = match build.sensitivity {
+        let part = match build.sensitivity() {
             Some(_) => "in the design",
             None => "in the chain",
         };
         let trainings = format!("{trainings} {part}{more}, {baselines} for the baselines");
         facts.push(("trainings", trainings));
-        if let (Some(found), Some(search)) = (nets, &build.search_nets) {
+        if let (Some(found), Some(search)) = (nets, build.search_nets()) {
             facts.push(("nets", words::nets(found, search)));
         }
         if let Some(found) = trials {
@@ -266,7 +266,7 @@ pub fn dry_run(
         );
         facts.push(("cost", words));
         facts.extend(hours);
-        if let (Some(design), Some(found)) = (&build.design, whole.findings.design()) {
+        if let (Some(design), Some(found)) = (build.design(), whole.findings.design()) {
             facts.retain(|(name, _)| !["formats", "buckets", "strategy", "trainings"].contains(name));
             facts.push(("design", words::design(design, found, shared_cost)));
         }
@@ -276,7 +276,7 @@ pub fn dry_run(
         let dataset = &surroundings.dataset;
         let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
         facts.extend(advice.map(|advice| ("measure", advice)));
-        if build.joint.is_some() {
+        if build.joint().is_some() {
             // These describe a chain of the spec's length. Here the budget decides the lengths.
             facts.retain(|(name, _)| !["buckets", "cost", "advice"].contains(name));
         }

@@ -83,7 +83,7 @@ fn latest(folder: &Path, model: &Model) -> anyhow::Result<Option<Record>> {
 /// Keeps the students of an answer, if they pay.
 pub fn keep(data_dir: &Path, build: &Build, found: &Speedup) -> anyhow::Result<()> {
     let pay = found.best.iter().any(|best| !best.cascade.students.is_empty());
-    let Some((setup, earlier)) = build.model.as_ref().zip(found.taught.clone()).filter(|_| pay) else {
+    let Some((setup, earlier)) = build.model().zip(found.taught.clone()).filter(|_| pay) else {
         return Ok(());
     };
     let folder = folder(data_dir, &build.name);

@@ -4,7 +4,7 @@ use crate::source::Source;
 use imgcalc_coordinator::view::JobView;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::job::Job;
-use imgcalc_proto::client::{CallError, LeaderClient};
+use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::SubmitJobRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;
@@ -19,10 +19,7 @@ pub async fn submit(
         job_json: to_wire(job),
         priority,
     };
-    let reply = group
-        .call(BuildsClient::submit_job, request)
-        .await
-        .map_err(explain_old_group)?;
+    let reply = group.call(BuildsClient::submit_job, request).await?;
     Ok((BuildId(reply.build), reply.known))
 }
 
@@ -35,19 +32,4 @@ pub async fn unfinished(source: &mut Source) -> anyhow::Result<Vec<JobView>> {
         }
     }
     Ok(views)
-}
-
-/// Explains the reply of coordinators that do not know jobs.
-pub(crate) fn explain_old_group(error: CallError) -> anyhow::Error {
-    match &error {
-        CallError::Refused(status)
-            if status.code() == tonic::Code::Unimplemented
-                || status.message().contains("no role may call this method") =>
-        {
-            anyhow::anyhow!(
-                "the coordinators are older than version 0.5.0, and cannot run this job; upgrade them, or leave out --to"
-            )
-        }
-        _ => error.into(),
-    }
 }

@@ -27,7 +27,7 @@ pub async fn identify(
     let threads = build.threads;
     let stored = Vec::from_iter(views.iter().map(|view| &view.build));
     let continued = build.identify_among(&stored, timed_on);
-    let trains = build.model.is_none() || build.faster().is_some();
+    let trains = build.model().is_none() || build.faster().is_some();
     if trains && build.threads != threads {
         note!(
             "the build began with `threads = {}`, which its trainings keep; a build with another name would use {threads}",
@@ -50,11 +50,24 @@ pub fn times_here(stored: &BuildView, timed_on: TimedOn) -> Option<Amendment> {
         .build
         .class_among(offered)
         .filter(|class| *class != before)?;
+    if !stored.can_be_retimed() {
+        note!("{}", keeps_times(stored));
+        return None;
+    }
     note!(
         "the build was timed on {}, so its times are measured again; its trainings are kept",
         printable(plain_class(before))
     );
     Some(retiming(stored, class))
+}
+
+/// Why a build that [cannot be retimed](BuildView::can_be_retimed) is not.
+pub fn keeps_times(view: &BuildView) -> String {
+    format!(
+        "build {} keeps its times from {}, because an earlier release has searched it; a build with another name is timed here",
+        view.id,
+        printable(plain_class(view.build.class()))
+    )
 }
 
 /// The request to measure a build's times again on this class.

@@ -38,7 +38,7 @@ pub fn read(
 
 /// Adds a row for each image that has none, with its competing answers as a hint.
 pub fn write(path: &Path, build: &Build, disputed: &[(u32, Vec<ModelAnswer>)]) -> anyhow::Result<()> {
-    let setup = build.model.as_ref().context("the build has no model")?;
+    let setup = build.model().context("the build has no model")?;
     let images = Images::load(&Base::open_existing(&build.base)?, &build.dataset)?;
     let classes = Classes::of(&setup.model, &setup.names, setup.width);
     add_disputed(path, &images, &classes, disputed).with_context(|| unusable(path))

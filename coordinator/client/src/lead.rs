@@ -215,7 +215,7 @@ const SIZE: [&str; 2] = ["smaller", "larger"];
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
 
     #[test]
     fn an_undecided_row_within_the_limit_is_explained() {

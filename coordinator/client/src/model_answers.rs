@@ -35,7 +35,7 @@ pub struct NamedAnswers {
 impl ModelAnswers {
     /// `None` unless the build has confirmed something for a model. It blocks.
     pub fn of(build: &Build, findings: &Findings) -> anyhow::Result<Option<ModelAnswers>> {
-        let (Some(setup), Some(found)) = (&build.model, &findings.confirmation) else {
+        let (Some(setup), Some(found)) = (build.model(), &findings.confirmation) else {
             return Ok(None);
         };
         let base = Base::open_existing(&build.base)?;

@@ -5,10 +5,9 @@ use imgcalc_coordinator::view::{BuildView, MemberView, TaskAttempts, TaskStatus}
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Forecast, PartDone, Plan, Planned, Results, Stage, Work};
+use imgcalc_planning::plan::{Forecast, PartDone, Plan, Planned, Results, Stage};
 use imgcalc_program::printable;
 use imgcalc_shared::attempt::Warnings;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, Input, Outcome, Start, Task, TaskId, TrainTask};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +40,7 @@ pub fn bytes_beside(view: &BuildView, plan: &Plan) -> BytesRead {
 pub struct Cost {
     /// Worker seconds of all attempts so far.
     pub worker_seconds_spent: f64,
-    /// The same. For a build from before version 0.5.0, only those of the tasks that have ended.
+    /// The same.
     pub device_seconds: f64,
     /// Estimates for all stages, within the budget; `None` until something has been timed.
     pub worker_seconds_left: Option<f64>,
@@ -56,7 +55,6 @@ pub struct Cost {
 impl Cost {
     pub fn of(view: &BuildView, plan: &Plan) -> Cost {
         let spending = view.spending;
-        // Coordinators before version 0.5.0 report no spending.
         let took = view.results.values().filter_map(|ended| ended.took_for(&view.id));
         let of_results: f64 = took.map(|took| took.device_ms() as f64 / 1e3).sum();
         let spent = (spending.seconds + spending.seconds_after_answer).max(of_results);
@@ -79,16 +77,11 @@ impl Cost {
             .filter(|(_, left)| *left > 0.0 && !waits_for_store(view));
         Cost {
             worker_seconds_spent: spent,
-            device_seconds: if view.build.search_rules() >= Release::V0_5 {
-                spent
-            } else {
-                of_results
-            },
+            device_seconds: spent,
             worker_seconds_left: left,
             worker_seconds_total: left.map(|left| with_running + left),
             seconds_left: wall.map(|(forecast, left)| {
-                let seconds = forecast.wall_seconds(workers(view, plan)) * left / forecast.total_seconds();
-                released_seconds_left(view, plan).unwrap_or(seconds)
+                forecast.wall_seconds(workers(view, plan)) * left / forecast.total_seconds()
             }),
             money_total: left
                 .zip(spending.price)
@@ -256,7 +249,7 @@ pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
 /// Two costs in epochs on pixels: that of the embedding, the design, the chain and the strategies compared with it, as
 /// planned so far; and that of training every feasible format from scratch.
 pub fn costs(build: &Build, plan: &Plan) -> (f64, f64) {
-    if build.model.is_some() {
+    if build.model().is_some() {
         return (0.0, 0.0);
     }
     let on_formats = |planned: &&Planned| {
@@ -285,35 +278,14 @@ pub fn start_words(start: Start) -> String {
     }
 }
 
-/// A stopped build from before version 0.3.0 keeps the estimate that its release gave, if all its tasks are planned.
-fn released_seconds_left(view: &BuildView, plan: &Plan) -> Option<f64> {
-    let build = &view.build;
-    let is_released = build.search_rules() == Release::Af1066c7 && build.limit().is_none();
-    if !is_released || !view.running.is_empty() || plan.counts().1 > plan.tasks.len() {
-        return None;
-    }
-    let mut seconds = 0.0;
-    let mut epochs_done = 0.0;
-    let mut epochs_left = 0.0;
-    for planned in &plan.tasks {
-        let epochs = Work::of(build, &planned.task).epochs;
-        if let Some(trained) = view.results.trained(&planned.id) {
-            seconds += trained.seconds;
-            epochs_done += epochs;
-        } else if !planned.has_ended() {
-            epochs_left += epochs;
-        }
-    }
-    (epochs_done > 0.0 && epochs_left > 0.0).then(|| seconds / epochs_done * epochs_left)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use imgcalc_coordinator::ledger::BuildPhase;
     use imgcalc_coordinator::view::RunningAttempt;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::methods::trials::settings::HyperSearch;
     use imgcalc_planning::search::Algorithm;
+    use imgcalc_planning::testing;
     use imgcalc_shared::attempt::Reads;
 
     #[test]
@@ -335,6 +307,7 @@ mod tests {
                 reads: Reads::default(),
             };
             let view = BuildView {
+                answer: None,
                 id: build.id(),
                 build: build.clone(),
                 phase: BuildPhase::Running,
@@ -391,9 +364,16 @@ mod tests {
     fn trials_that_have_not_started_take_time_too() {
         let left = |trainings| {
             let mut build = testing::searching(Algorithm::Asha { eta: 3 }, None);
-            build.search_hyper.as_mut().unwrap().search.budget.trainings = Some(trainings);
+            build
+                .settings
+                .get_mut::<HyperSearch>()
+                .unwrap()
+                .search
+                .budget
+                .trainings = Some(trainings);
             let (_, results) = testing::run(&testing::build(), |_| 0, |_| false);
             let view = BuildView {
+                answer: None,
                 id: build.id(),
                 build,
                 phase: BuildPhase::Running,

@@ -49,15 +49,15 @@ pub fn read(path: &Path) -> anyhow::Result<Recorded> {
 }
 
 impl Recorded {
-    /// With a profile from before version 0.5.0, a build gets the rules of that time. It would otherwise need times that the file lacks.
-    pub fn limit_rules(&self, build: &mut Build) {
+    /// A profile from before version 0.5.0 has timed files one by one. The build must do so too, or it needs times that the file lacks.
+    pub fn adapt(&self, build: &mut Build) {
         let is_unpacked = |record: &Record| matches!(&record.task, Task::ProfileFiles(task) if !task.packed);
         if let Some(width) = &mut build.width
             && self.records.iter().any(is_unpacked)
         {
             width.rules = None;
             note!(
-                "the profile {} is from an earlier version, so the build follows that version's rules; export the profile of a new build to change that",
+                "the profile {} is from an earlier version, so the build times ordinary files one by one; export the profile of a new build to change that",
                 self.path.display()
             );
         }

@@ -1,7 +1,6 @@
 //! Where subcommands read builds from: running coordinators, or the ledger in a data directory.
 
 use crate::data_dir::DataDir;
-use crate::job::explain_old_group;
 use crate::listed::{self, ListedBuild};
 use crate::old_ledger;
 use anyhow::{Context, bail};
@@ -129,10 +128,7 @@ impl Source {
                     build: build.to_string(),
                     with_results,
                 };
-                let reply = group
-                    .call(BuildsClient::get_job, request)
-                    .await
-                    .map_err(explain_old_group)?;
+                let reply = group.call(BuildsClient::get_job, request).await?;
                 Ok(from_wire("view", &reply.view_json)?)
             }
             Source::Offline(state) => {

@@ -6,13 +6,15 @@ use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::confirm::result::Confirmation;
-use imgcalc_planning::explore::{Answer, BytesRead, ChainLink, NetSearchFacts, SearchFacts, StrategyFacts};
+use imgcalc_planning::explore::{
+    Answer, BestSoFar, BytesRead, ChainLink, NetSearchFacts, SearchFacts, StrategyFacts,
+};
 use imgcalc_planning::methods::chain::control::Control;
 use imgcalc_planning::methods::design::DesignFacts;
 use imgcalc_planning::methods::embedding::EmbeddingFacts;
-use imgcalc_planning::methods::sensitivity::SensitivityFacts;
 use imgcalc_planning::methods::students::Speedup;
 use imgcalc_planning::plan::Plan;
+use imgcalc_planning::research::sensitivity::SensitivityFacts;
 use imgcalc_planning::versions::BuildVersions;
 use imgcalc_shared::task::TaskId;
 use serde::Serialize;
@@ -48,6 +50,8 @@ pub struct Status<'a> {
     #[serde(flatten)]
     pub headline: Headline<'a>,
     confirmation: Option<&'a Confirmation>,
+    /// The net that `deploy` would give, until there is a confirmation.
+    best_so_far: Option<&'a BestSoFar>,
     #[serde(skip_serializing_if = "Option::is_none")]
     faster: Option<&'a Speedup>,
     guessing: Option<f64>,
@@ -108,6 +112,7 @@ impl<'a> Status<'a> {
         Status {
             headline: Headline::new(view, plan, answer, waits),
             confirmation: answer.confirmation.as_ref(),
+            best_so_far: answer.best_so_far.as_ref(),
             faster: answer.faster.as_ref(),
             guessing: answer.guessing,
             coordinator,

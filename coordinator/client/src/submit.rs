@@ -62,7 +62,7 @@ pub async fn submit(
         confirm.hardware = timing_class(&source.overview().await?, &build.hardware);
     }
     if let Some(recorded) = &recorded {
-        recorded.limit_rules(&mut build);
+        recorded.adapt(&mut build);
     }
     if build.limit().is_some_and(|limit| limit.is_money()) {
         unknown_prices(&overview)
@@ -102,11 +102,6 @@ pub async fn submit(
     }
     let view = source.view(&id).await?;
     notes::leave_note(&view.build, &source.needs().await?, target);
-    if !reply.known && view.build.width.is_none() {
-        note!(
-            "warning: this build searches as version 0.2.0 did, because a coordinator is older or has never answered; `imgcalc peers list` shows which"
-        );
-    }
     if let Err(missing) = first_weights::check(&view) {
         direct(&id.0, Some(Wanted::Cancel), None, target).await?;
         bail!("{missing}\n  the build was cancelled; submit it again afterwards");

@@ -107,7 +107,7 @@ impl AnyBuild {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::testing::build;
+    use crate::testing::build;
 
     #[test]
     fn a_search_keeps_its_bytes_and_names_an_unknown_field() {

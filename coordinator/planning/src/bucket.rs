@@ -12,7 +12,7 @@ use std::ops::Range;
 const RISE_MIN: f64 = 0.005;
 
 /// Formats sorted by inference time and cut into equal parts.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Buckets {
     formats: Vec<Format>,
     bounds: Vec<Range<usize>>,
@@ -145,6 +145,37 @@ fn shuffled(count: usize, seed: u64) -> Vec<usize> {
     let mut order: Vec<usize> = (0..count).collect();
     order.sort_by_key(|index| imgcalc_shared::digest::Digest::of_value(&("bucket-order", seed, index)));
     order
+}
+
+/// Where the initial weights of the sampled formats come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Strategy {
+    /// The chain: the densest format from scratch, every other format from the nearest denser one.
+    #[default]
+    DenseToSparse,
+    /// The sparsest format from scratch, every other format from the nearest sparser one.
+    SparseToDense,
+    /// The densest format from scratch, all others from it.
+    FromDensest,
+    /// The sparsest format from scratch, all others from it.
+    FromSparsest,
+    /// Every format from scratch: the reference for the chain.
+    Scratch,
+}
+
+/// The base 2 logarithm of the ratio of areas that a level spans.
+const LEVEL_STEP: f64 = 0.75;
+
+/// The base 2 logarithm of the share of the image's area that a plane has.
+pub fn log_area(format: Format) -> f64 {
+    let [down, across, ..] = format.features();
+    down + across
+}
+
+/// 0 for the largest planes.
+pub fn level(format: Format) -> i32 {
+    ((1e-9 - log_area(format)) / LEVEL_STEP) as i32
 }
 
 #[cfg(test)]

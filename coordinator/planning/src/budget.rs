@@ -193,7 +193,7 @@ pub fn refusal(build: &Build, least: Option<Limit>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::testing;
+    use crate::testing;
 
     /// A worker costs 1 per second, and all eight of a machine have been busy.
     fn on_a_whole_machine() -> Spending {
@@ -221,7 +221,9 @@ mod tests {
     #[test]
     fn a_tournament_buys_the_time_of_all_workers_however_many_were_idle() {
         let mut build = testing::build();
-        build.tournament = Some(Default::default());
+        build
+            .settings
+            .set(crate::methods::tournament::settings::Tournament::default());
         for seconds in [100.0, 1000.0] {
             let spending = Spending {
                 seconds,

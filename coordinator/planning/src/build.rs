@@ -4,36 +4,29 @@ mod amendment;
 mod classes;
 mod conversions;
 mod identity;
-mod rules;
 mod width;
 
-use crate::methods::MethodSettings;
 pub use amendment::Amendment;
 pub(crate) use amendment::ONLY_MAP;
 pub use classes::{class_threads, is_served, plain_class};
 pub(crate) use classes::{is_class, profile_batch};
 pub use identity::TimedOn;
-pub use rules::RULES;
 pub use width::Width;
 
-use crate::bucket::Choice;
+use crate::bucket::{Choice, Strategy};
 use crate::confirm::Confirm;
 use crate::confirm::curve::spans;
+use crate::detours::{Detours, PlanStep};
 use crate::limit::Grant;
-use crate::methods::chain::Strategy;
-use crate::methods::design::Design;
-use crate::methods::embedding::EmbeddingSearch;
-use crate::methods::model::{GALLERY_MAX, ModelSetup};
-use crate::methods::sensitivity::Sensitivity;
-use crate::methods::tournament::settings::Tournament;
-use crate::search::{Budget, HyperSearch, JointSearch, NetSearch};
+use crate::parts::{Part, Parts};
+use crate::performance::PerformanceModel;
+use crate::search::Budget;
 use crate::time_budget::TimeBudget;
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::check_shape;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::serving::Serving;
 use imgcalc_shared::space::Space;
 use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start, Storage};
@@ -45,9 +38,11 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct BuildId(pub String);
 
+/// The settings of a build's methods, each under its own type.
+pub type Settings = Parts;
+
 /// Everything that determines a build. Created by [`crate::spec::Spec::resolve`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Build {
     pub name: String,
     /// URL of the object store. Not part of the identity, because data may move.
@@ -84,29 +79,8 @@ pub struct Build {
     pub choice: Choice,
     /// Seed for that choice, if it is random.
     pub choice_seed: u64,
-    /// The design that takes the place of the chain, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub design: Option<Design>,
-    /// The model, if there is one. Nothing is then trained, and only the confirmation is planned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub model: Option<ModelSetup>,
-    /// The search by embedding that finds the formats to train; `None` if buckets are only sampled.
-    pub embedding: Option<EmbeddingSearch>,
-    /// The sensitivity analysis that specifies the formats to train; `None` if buckets are sampled instead.
-    pub sensitivity: Option<Sensitivity>,
-    /// A search over nets after the chain.
-    pub search_nets: Option<NetSearch>,
-    /// A search over hyper-parameters after the chain.
-    pub search_hyper: Option<HyperSearch>,
-    /// Divides the budget among those searches, and confirms their winner.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub joint: Option<JointSearch>,
-    /// What plans a joint search as a tournament. Without it, as in builds from before version 0.6.0, its searches run in sequence.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tournament: Option<Tournament>,
-    /// The settings of a method that has no field above.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub method: Option<MethodSettings>,
+    #[serde(flatten)]
+    pub settings: Settings,
     /// Number of images in a batch when profiling.
     pub batch: u32,
     /// Hardware class on which times are measured, until the build [moves](Build::class).
@@ -146,60 +120,35 @@ pub struct Build {
     /// `None` in builds from before version 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub width: Option<Width>,
+    #[serde(skip)]
+    pub detours: Detours,
 }
 
 impl Build {
-    /// The first release that can read it.
-    pub fn release(&self) -> Release {
-        use Release::{A55b8344, E82cca72, V0_3};
-        let own = [
-            E82cca72.when(self.design.is_some() || !self.space.sides.is_empty()),
-            E82cca72.when(self.images != self.images.at_start() || !self.scratch.measure.is_plain()),
-            A55b8344.when(
-                self.design
-                    .as_ref()
-                    .is_some_and(|design| design.has_strong_rivals),
-            ),
-            self.net.release(),
-            self.facts().release,
-            Release::V0_5.when(self.joint.is_some()),
-            Release::V0_5.when(
-                self.search_nets
-                    .as_ref()
-                    .is_some_and(|search| !search.space.can_share_weights()),
-            ),
-            Release::V0_5.when(self.budget.is_some()),
-            Release::V0_5.when(self.width.is_some_and(|width| width.rules.is_some())),
-            Release::V0_5.when(self.embedding.as_ref().is_some_and(|search| search.with_chain)),
-            Release::V0_4.when(self.table.is_some() || self.is_pinned),
-            Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
-            Release::V0_4.when(self.faster().is_some_and(|faster| faster.is_measured)),
-            V0_3.when(self.faster().is_some()),
-            self.search_rules(),
-            V0_3.when(
-                self.model
-                    .as_ref()
-                    .is_some_and(|setup| setup.store.is_some() || !setup.unread.is_empty()),
-            ),
-        ];
-        let baselines = self.baselines.iter().map(|files| files.input().release());
-        let confirm = self.confirm.as_ref().map(Confirm::release);
-        let model = self
-            .model
-            .as_ref()
-            .map(|setup| setup.model.release().max(Release::V0_4.when(setup.must_answer)));
-        Release::of_all(baselines.chain(own).chain(confirm).chain(model))
+    /// The same build with these settings of a method.
+    pub fn with(mut self, settings: impl Part) -> Build {
+        self.settings.set(settings);
+        self
+    }
+
+    pub fn without<T: Part>(mut self) -> Build {
+        self.settings.put(None::<T>);
+        self
+    }
+
+    /// What predicts the formats that it has not trained: see [`PerformanceModel::fit`].
+    pub fn performance_model(&self, observed: &[(Format, f64)], images: u32) -> Option<PerformanceModel> {
+        if self.detours.keeps(PlanStep::Trend) {
+            PerformanceModel::fit_with_trend(observed, images)
+        } else {
+            PerformanceModel::fit(observed, images)
+        }
     }
 
     /// The training images of each training in a confirmation.
     pub fn confirm_images(&self) -> u32 {
         let most = self.facts().tuning_images;
         most.unwrap_or(u32::MAX).min(self.images.train)
-    }
-
-    /// See [`imgcalc_shared::task::ModelTask::gallery`].
-    pub fn gallery_images(&self) -> u32 {
-        self.images.train.min(GALLERY_MAX)
     }
 
     /// The epochs of each training in a confirmation. After a design, they start from the shared net.
@@ -270,14 +219,6 @@ impl Build {
         }
     }
 
-    /// The current budget of the search that [`Amendment::Budget`] raises.
-    pub fn search_budget(&self) -> Option<Budget> {
-        match self.hyper_search() {
-            Some(search) => Some(search.search.budget),
-            None => Some(self.net_search()?.budget),
-        }
-    }
-
     pub(crate) fn raised(&self, budget: Budget) -> Budget {
         let raise = |budget: Budget, amendment: &Amendment| match amendment {
             Amendment::Budget(more) => budget.raised(*more),
@@ -292,20 +233,6 @@ impl Build {
             Storage::Format(format) => self.shape(format),
             Storage::Files(files) => self.files_shape(files),
         }
-    }
-
-    /// All budgets for inference time, each with its field in the spec.
-    pub fn time_budgets(&self) -> impl Iterator<Item = (&'static str, TimeBudget)> {
-        let nets = self.search_nets.iter().filter_map(|search| search.time);
-        self.format_time_budgets()
-            .chain(nets.map(|time| ("search.nets.time", time)))
-    }
-
-    /// The budgets that some format has to meet with the build's own net.
-    pub fn format_time_budgets(&self) -> impl Iterator<Item = (&'static str, TimeBudget)> {
-        let answer = self.times.iter().map(|&time| ("answer.times", time));
-        let hyper = self.search_hyper.iter().filter_map(|search| search.time);
-        answer.chain(hyper.map(|time| ("search.hyper.time", time)))
     }
 
     pub fn shape(&self, format: Format) -> InputShape {

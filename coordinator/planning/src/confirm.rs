@@ -26,9 +26,11 @@ pub mod field;
 pub mod gain;
 mod groups;
 pub(crate) mod guard;
+pub mod joint;
 pub mod ladder;
 pub mod levers;
 pub mod mean;
+pub mod model;
 pub mod paired;
 pub mod recall;
 pub mod recipe;
@@ -36,17 +38,15 @@ pub mod result;
 pub mod search;
 #[cfg(test)]
 mod simulation;
-
-// Their paths up to versions 0.5.0 and 0.4.0.
-#[doc(hidden)]
-pub use crate::methods::{joint::findings as joint, model, students as faster};
+pub mod standings;
 
 pub use groups::GROUPS_MIN;
 
+use crate::detours::{Detours, PlanStep};
+use crate::versions::Rules;
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::{Format, Size};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{EvaluateTask, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
@@ -110,12 +110,14 @@ pub struct Confirm {
     /// Their recall, or without any that of all classes, if the user has given one. With 0, no class is protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recall: Option<f64>,
-    /// `None` in a confirmation of release e82cca72, which keeps that release's tasks and figures. Not part of a build's identity.
+    /// `None` in a confirmation of release e82cca72. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Reference>,
     /// Whether the build's spec has no `[confirm]`, but a search that implies it. None of it is then part of the build's identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_implied: bool,
+    #[serde(skip)]
+    pub detours: Detours,
 }
 
 /// What the finalists are compared with.
@@ -149,9 +151,29 @@ pub struct Reference {
     /// The mean size of those groups, for a trained detector. Its bootstrap does not know them, so its bounds are widened instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_size: Option<f64>,
-    /// The version of the planner; see [`crate::build::RULES`]. It may be later than the build's. `None` before version 0.5.0.
+    /// They may be later than the build's. `None` before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rules: Option<Release>,
+    pub rules: Option<Rules>,
+}
+
+impl Reference {
+    /// These files, of a source about which nothing else is known.
+    pub(crate) fn plain(reference: Files) -> Reference {
+        Reference {
+            reference,
+            source_size: None,
+            is_scaled: true,
+            source_bytes: None,
+            has_avif: false,
+            counts_changes: false,
+            has_details: false,
+            are_frames: false,
+            protects_classes: false,
+            groups_count_once: false,
+            group_size: None,
+            rules: Some(Rules::V0_5),
+        }
+    }
 }
 
 impl Goal {
@@ -167,18 +189,6 @@ impl Confirm {
     /// Whether the nets that a joint search has trained are all that it needs.
     pub fn suits_joint_test(&self) -> bool {
         self.goal == Goal::Time && self.seeds == 1 && self.formats.is_empty()
-    }
-
-    /// The first release that can read it. A confirmation keeps the rules of that release.
-    pub fn release(&self) -> Release {
-        self.terms.map_or(Release::E82cca72, |terms| {
-            Release::of_all([
-                terms.rules.unwrap_or(Release::A55b8344),
-                Release::V0_3.when(terms.has_details),
-                Release::V0_4
-                    .when(terms.protects_classes || terms.groups_count_once || self.recall.is_some()),
-            ])
-        })
     }
 
     /// This stored confirmation, when its spec is submitted again and gives `fresh`. It keeps its candidates, but gets the safeguards
@@ -308,7 +318,7 @@ impl Confirm {
         };
         let again = self.compared_seeds().filter(|seed| *seed > 0).count();
         // Closing the gap among files, and the nearly lossless files for each seed.
-        let more = if self.release() >= Release::A55b8344 && searched > 0 {
+        let more = if self.detours.keeps(PlanStep::StrongRivals) && searched > 0 {
             usize::from(CLOSING_TRAININGS) + self.compared_seeds().count()
         } else {
             0

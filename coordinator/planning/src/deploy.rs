@@ -11,7 +11,7 @@ use crate::build::{Amendment, Build};
 use crate::confirm::result::Confirmation;
 use crate::net_errors::test_of;
 use crate::performance::is_better_than_guessing;
-use crate::plan::{Plan, Results, plan};
+use crate::plan::{Plan, Results};
 use imgcalc_shared::dataset::{ObjectRef, Splits};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Answers, Files, Storage, Task, TaskId};
@@ -65,6 +65,7 @@ impl Request<'_> {
     pub fn confirmed(
         &self,
         results: &impl Results,
+        plan: &Plan,
         found: &Confirmation,
         storage: Storage,
     ) -> Option<TrainedNet> {
@@ -83,7 +84,7 @@ impl Request<'_> {
         let has_net_of_spec = found.has_two_recipes() && own.name == found.reference.name;
         Some(TrainedNet {
             storage: own.name,
-            answers: confirmed_answers(self.build, results, own.task),
+            answers: confirmed_answers(self.build, results, plan, own.task),
             net: found
                 .recipes
                 .as_ref()
@@ -175,10 +176,14 @@ pub fn can_serve(build: &Build, files: Files) -> bool {
 }
 
 /// What the net of this training got right on the unseen images of the confirmation.
-fn confirmed_answers(build: &Build, results: &impl Results, training: TaskId) -> Option<Answers> {
+fn confirmed_answers(
+    build: &Build,
+    results: &impl Results,
+    plan: &Plan,
+    training: TaskId,
+) -> Option<Answers> {
     let images = build.confirmation()?.images;
-    let plan = plan(build, results);
-    let (_, evaluated) = test_of(&plan, results, training, |tested| tested == images)?;
+    let (_, evaluated) = test_of(plan, results, training, |tested| tested == images)?;
     Some(evaluated.answers.clone())
 }
 

@@ -14,7 +14,7 @@ use crate::confirm::result::Confirmation;
 use crate::methods::chain::control::Control;
 use crate::methods::design::DesignFacts;
 use crate::methods::embedding::EmbeddingFacts;
-use crate::methods::sensitivity::SensitivityFacts;
+use crate::research::sensitivity::SensitivityFacts;
 use imgcalc_shared::detection::MeanPrecision;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::InferenceTime;
@@ -30,7 +30,6 @@ pub use crate::methods::nets::findings::{NetCandidate, NetSearchFacts, NetStatus
 pub use crate::methods::trials::findings::{
     BestTrial, Scored, SearchFacts, SearchFound, TrialContext, TrialFacts, TrialStatus,
 };
-pub use assemble::best_batch;
 pub use bytes::{BytesRead, TrainingBytes};
 pub use recommendation::Recommendation;
 pub use refinement::Promising;

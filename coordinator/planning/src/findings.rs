@@ -3,6 +3,8 @@
 use crate::build::Build;
 use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
+use crate::parts::Parts;
+use crate::performance::Prediction;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::profile::{AccessProfile, ExecuteProfile, InferenceTime};
@@ -10,32 +12,34 @@ use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Encoding, Files, Storage, TaskId, Trained};
 use imgcalc_shared::training::{InputShape, Net};
 use serde::{Deserialize, Serialize};
-use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 /// All findings of a build so far. The fields are those that methods share; each method adds functions for its own.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Findings {
     /// The hardware class of the profiles; `None` if the build has none.
     pub hardware: Option<String>,
     /// Access profiles by format.
     pub access: BTreeMap<Format, AccessProfile>,
     /// Execution profiles by input shape.
+    #[serde(with = "pairs")]
     pub execute: BTreeMap<InputShape, ExecuteProfile>,
     /// Access profiles of the baselines, in the order in which the build lists them.
     pub files: Vec<(Files, AccessProfile)>,
     /// See [`crate::explore::Baseline::unpacked_read_us`].
+    #[serde(with = "pairs")]
     pub unpacked_read_us: BTreeMap<Files, f64>,
     /// The measured batch size for trainings. `None` until it is known, or if it is not measured at all.
     pub batch: Option<u32>,
     /// The training on the pixels of the dataset.
     pub pixels: Option<Trained>,
     /// The trainings on the contents of files, for baselines that do not use the training on the dataset's pixels.
+    #[serde(with = "pairs")]
     pub files_trained: BTreeMap<Encoding, Trained>,
     /// How the nets and hyper-parameters that searches have found compare with the spec, once that is known.
     pub recipes: Option<Recipes>,
     /// Execution profiles of the found net, if it is used.
+    #[serde(with = "pairs")]
     pub execute_found: BTreeMap<InputShape, ExecuteProfile>,
     /// The latest confirmation, once it has ended.
     pub confirmation: Option<Confirmation>,
@@ -46,6 +50,7 @@ pub struct Findings {
     /// Final trainings, in the order in which they were requested.
     pub deployed: Vec<Deployed>,
     /// The trainings of [`crate::build::Amendment::Repeat`], by the original one, the input and the raise of the seed.
+    #[serde(with = "pairs")]
     pub equal_nets: BTreeMap<(TaskId, Storage, u8), TaskId>,
     /// Descriptions of results that are missing, for example because a task failed.
     pub missing: Vec<String>,
@@ -53,7 +58,10 @@ pub struct Findings {
     pub has_first_times: bool,
     /// The formats that the method has learned. They are not in the build's space.
     pub learned_formats: Vec<Format>,
-    pub(crate) own: OwnFindings,
+    /// The predicted accuracies of a stored answer. Without them, a model is fitted to the trainings.
+    pub(crate) predicted: Option<BTreeMap<Format, Prediction>>,
+    #[serde(skip)]
+    pub(crate) own: Parts,
 }
 
 /// A net that can be deployed, but has not been tested on unseen images. The field names are part of the public interface.
@@ -83,7 +91,7 @@ pub struct BestSoFar {
 }
 
 /// A net that was trained in full on one format.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Deployed {
     pub format: Format,
     pub net: Net,
@@ -102,65 +110,21 @@ impl Findings {
     }
 }
 
-/// The findings of the methods, with at most one value of each type.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct OwnFindings(BTreeMap<TypeId, Box<dyn Finding>>);
+/// Stores a map as a list of pairs, because the keys of JSON are strings.
+mod pairs {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use std::collections::BTreeMap;
 
-impl OwnFindings {
-    pub(crate) fn get<T: Finding>(&self) -> Option<&T> {
-        let finding: &dyn Any = &**self.0.get(&TypeId::of::<T>())?;
-        finding.downcast_ref()
+    pub(super) fn serialize<S: Serializer>(
+        map: &BTreeMap<impl Serialize, impl Serialize>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        to.collect_seq(map)
     }
 
-    pub(crate) fn get_mut<T: Finding>(&mut self) -> Option<&mut T> {
-        let finding: &mut dyn Any = &mut **self.0.get_mut(&TypeId::of::<T>())?;
-        finding.downcast_mut()
-    }
-
-    pub(crate) fn set<T: Finding>(&mut self, finding: T) {
-        self.0.insert(TypeId::of::<T>(), Box::new(finding));
-    }
-
-    /// The value of this type, which starts as the default.
-    pub(crate) fn entry<T: Finding + Default>(&mut self) -> &mut T {
-        let entry = self.0.entry(TypeId::of::<T>());
-        let finding: &mut dyn Any = &mut **entry.or_insert_with(|| Box::new(T::default()));
-        finding
-            .downcast_mut()
-            .expect("each value lies under its own type")
-    }
-
-    /// Takes the values of `newer` in place of those with the same types.
-    pub(crate) fn replace_with(&mut self, newer: OwnFindings) {
-        self.0.extend(newer.0);
-    }
-}
-
-/// Any plain value.
-pub(crate) trait Finding: Any + Debug + Send + Sync {
-    fn duplicate(&self) -> Box<dyn Finding>;
-    fn equals(&self, other: &dyn Any) -> bool;
-}
-
-impl<T: Any + Clone + Debug + PartialEq + Send + Sync> Finding for T {
-    fn duplicate(&self) -> Box<dyn Finding> {
-        Box::new(self.clone())
-    }
-
-    fn equals(&self, other: &dyn Any) -> bool {
-        other.downcast_ref() == Some(self)
-    }
-}
-
-// A box is itself a finding, so these name the value inside it.
-impl Clone for Box<dyn Finding> {
-    fn clone(&self) -> Self {
-        Finding::duplicate(&**self)
-    }
-}
-
-impl PartialEq for dyn Finding {
-    fn eq(&self, other: &dyn Finding) -> bool {
-        self.equals(other)
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, K: Deserialize<'de> + Ord, V: Deserialize<'de>>(
+        from: D,
+    ) -> Result<BTreeMap<K, V>, D::Error> {
+        Vec::deserialize(from).map(BTreeMap::from_iter)
     }
 }

@@ -3,10 +3,11 @@
 //!
 //! Nothing here uses a clock, unseeded randomness, I/O or stored state: the same spec and the same results
 //! give the same tasks on every coordinator. The modules are declared in data-flow order, and each
-//! uses only those above it. The exceptions are [`methods`] and `released`, which cut across the others: a build holds a method's
-//! settings, an answer shows its findings, and its planner uses [`plan`].
+//! imports only those above it. Those before [`methods`] reach a method only through the functions that `registry` gives to a build.
 
 mod amount;
+pub mod detours;
+pub mod parts;
 
 pub mod time_budget;
 
@@ -19,22 +20,30 @@ pub mod search;
 
 pub mod performance;
 
-pub mod confirm;
 pub mod versions;
+
+pub mod confirm;
 
 pub mod build;
 
 pub mod budget;
-pub mod spec;
 
 pub mod findings;
-
-pub mod explore;
 
 pub mod plan;
 
 pub mod methods;
-mod released;
+
+pub mod research;
+
+mod registry;
+
+pub mod explore;
+pub mod spec;
+
+pub mod stored;
+
+pub mod migration;
 
 pub mod net_errors;
 
@@ -45,6 +54,5 @@ pub mod job;
 
 pub mod any_build;
 
-// Their paths up to versions 0.5.0 and 0.4.0.
 #[doc(hidden)]
-pub use methods::{chain, design, embedding, sensitivity, students, students::predict};
+pub mod testing;

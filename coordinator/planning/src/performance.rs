@@ -15,6 +15,7 @@ use crate::bucket::Buckets;
 use gaussian::GaussianProcess;
 use imgcalc_shared::format::{Format, spread};
 use imgcalc_shared::task::Trained;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use trend::Trend;
 
@@ -28,7 +29,7 @@ const SIGMAS: f64 = 1.959_963_984_540_054;
 
 /// Expected accuracy of a format, with a 95 % interval for the accuracy that a training would measure; all 0
 /// to 1.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Prediction {
     pub accuracy: f64,
     /// Lower end of the interval.

@@ -30,14 +30,11 @@ mod resumable;
 pub(crate) mod retime;
 mod scaling;
 mod stage;
-#[doc(hidden)]
-pub mod testing;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod work;
 
 use crate::build::Build;
-use crate::explore::Answer;
 use crate::findings::Findings;
 pub use confirm::ConfirmProgress;
 use draft::Draft;
@@ -58,7 +55,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use work::Work;
 
 /// A task of the plan.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Planned {
     pub id: TaskId,
     pub task: Task,
@@ -69,9 +66,11 @@ pub struct Planned {
     pub needs: Vec<TaskId>,
     pub status: Readiness,
     /// Estimated work: see [`Task::cost`].
+    #[serde(skip)]
     pub cost: f64,
     /// Estimated work from the start of this task to the end of the build, along the longest path of tasks
     /// that depend on it. Placement starts the tasks with the longest paths first.
+    #[serde(skip)]
     pub path: f64,
 }
 
@@ -90,12 +89,12 @@ pub enum Readiness {
 }
 
 /// The tasks of a build and its findings so far.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// All tasks known so far, by stage and then in the order in which they were planned.
     pub tasks: Vec<Planned>,
     /// The number of tasks that each stage may still get, apart from the confirmation.
-    unplanned: BTreeMap<Stage, usize>,
+    pub(crate) unplanned: BTreeMap<Stage, usize>,
     pub confirm: ConfirmProgress,
     pub findings: Findings,
     /// The stages of which the budget has left tasks out.
@@ -157,9 +156,16 @@ impl Planned {
 }
 
 impl Plan {
-    /// The answer based on the results so far.
-    pub fn answer(&self, build: &Build) -> Answer {
-        self.findings.answer(build, &self.feasible)
+    /// A complete plan without tasks.
+    pub(crate) fn empty() -> Plan {
+        Plan {
+            complete: true,
+            confirm: ConfirmProgress {
+                is_over: true,
+                ..ConfirmProgress::default()
+            },
+            ..Plan::default()
+        }
     }
 
     /// The number of finished tasks in a stage, and the total number known so far.
@@ -206,14 +212,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let cut_stages = draft.cuts.stages.clone();
     let (mut tasks, findings) = draft.finish();
     // Only now, so that lost weights change neither the choice of tasks nor the findings.
-    for planned in tasks.iter_mut().filter(|planned| results.is_lost(&planned.id)) {
-        let waits = planned.needs.iter().any(|need| results.is_lost(need));
-        planned.status = if waits {
-            Readiness::Blocked
-        } else {
-            Readiness::Ready
-        };
-    }
+    reopen_lost(&mut tasks, results);
     path::weigh(build, &mut tasks, path_ahead);
     let has_ended = deployed.and(repeated).is_ok() && confirm.is_over && tasks.iter().all(Planned::has_ended);
     let mut plan = Plan {
@@ -236,6 +235,41 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
             .collect();
     }
     plan.within_budget(build)
+}
+
+/// Adds the nets and columns that a build's amendments ask for to a complete plan. The build's method plans nothing.
+pub(crate) fn deliver(build: &Build, searched: Plan, results: &dyn Results) -> Plan {
+    let (feasible, _) = build.space.split(build.size);
+    let mut draft = Draft::new(build, &feasible, results);
+    draft.resume(searched.tasks, searched.findings);
+    for (format, _) in build.deployments().filter(|_| build.facts().deploys_from_links) {
+        draft.trained_before.insert(format, draft.link_of(format));
+    }
+    let deployed = deploy::plan(&mut draft, Ok(()));
+    columns::plan(&mut draft);
+    let repeated = deploy::repeat(&mut draft);
+    let (mut tasks, findings) = draft.finish();
+    reopen_lost(&mut tasks, results);
+    path::weigh(build, &mut tasks, 0.0);
+    let has_ended = deployed.and(repeated).is_ok() && tasks.iter().all(Planned::has_ended);
+    Plan {
+        complete: searched.refused.is_some() || has_ended,
+        feasible: [&feasible[..], &findings.learned_formats].concat(),
+        tasks,
+        findings,
+        ..searched
+    }
+}
+
+fn reopen_lost(tasks: &mut [Planned], results: &dyn Results) {
+    for planned in tasks.iter_mut().filter(|planned| results.is_lost(&planned.id)) {
+        let waits = planned.needs.iter().any(|need| results.is_lost(need));
+        planned.status = if waits {
+            Readiness::Blocked
+        } else {
+            Readiness::Ready
+        };
+    }
 }
 
 /// Why a build cannot start: it uses the weights of a training that has no result here.

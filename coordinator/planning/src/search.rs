@@ -53,9 +53,6 @@ mod spent;
 mod tests;
 mod unfold;
 
-pub use crate::methods::joint::settings::JointSearch;
-pub use crate::methods::nets::settings::{CandidateFacts, Chosen, NetAlgorithm, NetScore, NetSearch, Reason};
-pub use crate::methods::trials::settings::{HyperSearch, SEARCHED, at_point};
 pub use decision::{Decided, Decision, Origin, Ranking, Why};
 pub use domain::{Domain, Value};
 pub use history::{Best, End, Event, History, HistoryError, Leg, Pauses, Report, Trial, TrialId};

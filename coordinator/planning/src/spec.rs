@@ -1,23 +1,28 @@
 //! The build spec that a user writes in TOML.
 
-mod aliases;
 mod check;
 mod confirm;
+pub(crate) mod design;
+pub(crate) mod embedding;
 pub mod folder;
+pub(crate) mod joint;
 mod method;
+pub(crate) mod model;
 pub mod preset;
 mod protect;
 pub(crate) mod resolve;
 mod search;
+pub(crate) mod sensitivity;
 mod space;
+pub(crate) mod students;
 mod syntax;
 #[doc(hidden)]
 pub(crate) mod testing;
+pub mod tournament;
 mod training;
 
 use crate::bucket::Choice;
 use crate::limit::Limit;
-use crate::methods::MethodSettings;
 use crate::methods::model::Store;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
@@ -27,10 +32,10 @@ use imgcalc_shared::task::Files;
 use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 
-pub use crate::methods::design::spec::DesignSpec;
-pub use crate::methods::embedding::spec::EmbeddingSpec;
-pub use crate::methods::sensitivity::spec::SensitivitySpec;
-pub use crate::methods::students::spec::{FasterFacts, FasterSpec};
+pub use crate::spec::design::DesignSpec;
+pub use crate::spec::embedding::EmbeddingSpec;
+pub use crate::spec::sensitivity::SensitivitySpec;
+pub use crate::spec::students::{FasterFacts, FasterSpec};
 pub use confirm::{ConfirmSpec, Share};
 pub use method::Method;
 pub use protect::ClassList;
@@ -73,9 +78,6 @@ pub struct Spec {
     /// How the formats to train are found: `chain`, `design`, `embedding`, `embedding_and_chain` or `sensitivity`.
     #[serde(default)]
     pub method: Method,
-    /// The settings, if `method` is the table of a method that has some.
-    #[serde(skip)]
-    pub(crate) method_settings: Option<MethodSettings>,
     #[serde(default)]
     pub space: SpaceSpec,
     #[serde(default = "default_net")]
@@ -177,10 +179,6 @@ pub struct ProfileSpec {
     pub batch: Option<u32>,
     /// Hardware class on which times are measured. Default: that of the workers.
     pub hardware: Option<String>,
-    /// `jpeg_qualities`, which came before `[baselines]`: the only baselines are the dataset's JPEG files or, if it has
-    /// none, JPEG files of these qualities.
-    #[serde(skip)]
-    pub earlier_qualities: Option<Vec<u8>>,
 }
 
 /// `[baselines]`.

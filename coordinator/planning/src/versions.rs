@@ -80,3 +80,12 @@ impl std::fmt::Display for Raise {
         )
     }
 }
+
+/// The planner that a stored build or confirmation began with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Rules {
+    V0_4,
+    /// That of version 0.5.0 and later. Only the migration tells these apart.
+    V0_5,
+}

@@ -2,10 +2,9 @@
 
 use super::core::Core;
 use super::request::LeaderError;
-use crate::ledger::{Command, Effect, Wanted};
+use crate::ledger::{Command, Effect, FORMAT, Wanted};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::versions::BuildVersions;
-use imgcalc_shared::release::Release;
 
 impl Core {
     /// Submits a build. Returns its id, and whether the ledger already had it. Such a build keeps its versions.
@@ -17,12 +16,11 @@ impl Core {
         now_ms: u64,
     ) -> Result<(BuildId, bool), LeaderError> {
         self.settle_bill(now_ms);
-        build.versions = BuildVersions::new(self.versions_of_new_builds().into_owned());
-        // Until all coordinators are upgraded, builds follow the rules that all of them know.
-        build.limit_rules(self.state.format());
+        build.versions = BuildVersions::new(self.versions.clone());
+        if self.state.format() < FORMAT {
+            build.suit_previous_release();
+        }
         let id = build.id();
-        build.is_pinned &= self.state.format() >= Release::V0_4.ledger_format();
-        build.keep_students_of(self.state.searches().map(|(_, stored)| stored));
         let budget = build
             .budget
             .map(|asked| self.grant_budget(&id, Some(&build), asked.limit, now_ms))

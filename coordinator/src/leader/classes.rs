@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use crate::leader::WorkerFacts;
     use crate::view::PoolView;
-    use imgcalc_planning::plan::testing::build;
+    use imgcalc_planning::testing::build;
 
     /// The class of a build for `cpu` just before a lease has passed, and after it.
     fn classes(build: Build, workers: &[&str], pools: &[Option<&str>]) -> [String; 2] {

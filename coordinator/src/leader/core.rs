@@ -74,6 +74,8 @@ pub(crate) struct Core {
     /// Time of the last search for workers that can shut down.
     pub(super) released_at_ms: u64,
     pub(super) stranded: Stranded,
+    /// The searches that may still need a migration; `None` until the ledger can hold their answers.
+    pub(super) unmigrated: Option<Vec<BuildId>>,
     /// Whether a request has come in, or a plan has changed, since the last assignment of work.
     must_assign: bool,
     /// Commands that are applied but not yet proposed.
@@ -123,6 +125,7 @@ impl Core {
             looked_at_ms: u64::MAX,
             released_at_ms: 0,
             stranded: Stranded::default(),
+            unmigrated: None,
             must_assign: true,
             commands: Vec::new(),
             answers: Vec::new(),
@@ -372,10 +375,10 @@ impl Core {
         // The clock may also have been set back.
         let time_passed = self.looked_at_ms.abs_diff(now_ms) >= look_ms;
         if time_passed {
+            self.migrate_some();
             self.expire(now_ms);
             self.workers.expire_questions(now_ms);
             self.raise_versions(now_ms);
-            self.withdraw_conversions(now_ms);
             self.end_jobs_early(now_ms);
             self.move_stranded(now_ms);
             self.take_readings(now_ms);
@@ -400,6 +403,10 @@ impl Core {
 
     /// Applies a command and keeps it for the log, unless it changes nothing or is too long.
     pub(super) fn propose_all(&mut self, command: Command) -> Vec<Effect> {
+        // It would otherwise count as unfinished.
+        if let Command::Amend { build, .. } | Command::Redo { build, .. } = &command {
+            self.migrate(build);
+        }
         let bytes = serde_json::to_vec(&command).expect("commands serialise").len();
         if bytes > COMMAND_BYTES_MAX {
             let reason = format!(
@@ -407,7 +414,7 @@ impl Core {
             );
             return vec![Effect::Refused { reason }];
         }
-        let logged = match self.state.decide(command, &self.versions_of_new_builds()) {
+        let logged = match self.state.decide(command, &self.versions) {
             Ok(logged) => logged,
             Err(reason) => return vec![Effect::Refused { reason }],
         };
@@ -465,7 +472,7 @@ impl Core {
                 builds.iter().for_each(|id| self.outages.forget(id));
             }
             Effect::Retried { .. } | Effect::Changed => self.agendas.clear(),
-            Effect::Metered | Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}
+            Effect::Sealed | Effect::Metered | Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}
         }
     }
 

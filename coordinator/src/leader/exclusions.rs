@@ -2,7 +2,6 @@
 //! tasks that succeed elsewhere. A new leader derives the excluded workers from the ledger and starts with no excluded
 //! machines.
 
-use super::conversions::FailingConversions;
 use super::held::Held;
 use super::request::WorkerId;
 use super::troubles::{Tried, Troubles};
@@ -24,7 +23,6 @@ const LOST_MAX: usize = 2;
 #[derive(Debug)]
 pub(super) struct Exclusions {
     pub(super) troubles: Troubles,
-    pub(super) conversions: FailingConversions,
     second_opinion_ms: u64,
     machines: Machines,
 }
@@ -59,7 +57,6 @@ impl Exclusions {
     pub(super) fn new(second_opinion: Duration) -> Exclusions {
         Exclusions {
             troubles: Troubles::default(),
-            conversions: FailingConversions::default(),
             second_opinion_ms: second_opinion.as_millis() as u64,
             machines: Machines::default(),
         }
@@ -72,12 +69,6 @@ impl Exclusions {
         };
         // The failures of a job concern only that job: see `outages`.
         if TaskRole::of(&state.tasks()[&task].task).is_some() {
-            return;
-        }
-        if self
-            .conversions
-            .note(&state.tasks()[&task].task, attempt, failure)
-        {
             return;
         }
         if suggests_other_machine(failure.class, &state.tasks()[&task], &attempt.worker) {

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
     use crate::leader::{Core, LeaseTerms, Request};
     use crate::ledger::{State, Wanted};
-    use imgcalc_planning::plan::testing::build;
+    use imgcalc_planning::testing::build;
     use tokio::sync::mpsc::error::TryRecvError;
     use tokio::sync::oneshot;
 

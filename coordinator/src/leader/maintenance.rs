@@ -44,8 +44,18 @@ impl Core {
         if !builds.is_empty() {
             let has_result = |id| self.state.tasks().get(id).is_some_and(|record| record.is_done());
             let mut results = backup.tasks().iter().filter(|(_, record)| record.is_done());
-            if builds.keys().eq(backup.builds().keys()) && results.all(|(id, _)| has_result(id)) {
-                return Ok(());
+            if builds.keys().all(|id| backup.builds().contains_key(id))
+                && results.all(|(id, _)| has_result(id))
+            {
+                // The same restore has got as far as the builds.
+                let lacking = Vec::from_iter(
+                    backup
+                        .parts()
+                        .filter(|part| part.builds().keys().any(|id| !builds.contains_key(id))),
+                );
+                return lacking
+                    .into_iter()
+                    .try_for_each(|part| self.insist(Command::Restore { part: part.into() }));
             }
             return Err(LeaderError::Refused(format!(
                 "this ledger already has builds ({}); restore a backup to a new data directory or a new group",

@@ -5,7 +5,7 @@ use super::request::LeaderError;
 use crate::ledger::{BuildPhase, Command, Effect};
 use crate::view::Removal;
 use imgcalc_planning::build::{Build, BuildId};
-use imgcalc_planning::plan::{Plan, Planned, Readiness, Stage, plan};
+use imgcalc_planning::plan::{Plan, Planned, Readiness, Stage};
 use imgcalc_shared::task::{Task, TaskId};
 
 impl Core {
@@ -21,10 +21,9 @@ impl Core {
         let Some(state) = self.state.builds().get(build) else {
             return Err(no_build(build));
         };
-        let Some(search) = state.build.search() else {
+        let Some((search, plan)) = state.build.search().zip(self.state.plan(build)) else {
             return self.retry_job(build, task, now_ms);
         };
-        let plan = plan(search, &self.state);
         let is_given_up = |planned: &&Planned| planned.status == Readiness::Quarantined;
         let given_up: Vec<&Planned> = plan.tasks.iter().filter(is_given_up).collect();
         let is_meant = |planned: &&&Planned| match task {
@@ -125,10 +124,10 @@ impl Core {
         let over = self.state.searches().filter(|(id, build)| {
             matches!(self.state.builds()[*id].phase, BuildPhase::Ended { .. })
                 && tasks.iter().any(|task| self.matches_dataset(*task, build))
-                && plan(build, &self.state)
-                    .tasks
-                    .iter()
-                    .any(|planned| tasks.contains(&planned.id))
+                && self
+                    .state
+                    .plan(id)
+                    .is_some_and(|plan| plan.tasks.iter().any(|planned| tasks.contains(&planned.id)))
         });
         over.map(|(id, _)| id.clone()).collect()
     }
@@ -167,7 +166,7 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
 
     #[test]
     fn only_profiles_of_formats_make_finished_trainings_start_again() {

@@ -259,7 +259,7 @@ impl Core {
     /// Number of slots in a search, if all of them are in use and it may get more.
     pub(super) fn full_search(&self, id: &BuildId) -> Option<usize> {
         let build = self.state.search(id)?;
-        let widens = build.search_hyper.as_ref().is_some_and(|search| search.widens);
+        let widens = build.search_hyper().is_some_and(|search| search.widens);
         let slots = build.search_slots().filter(|_| widens)?.now();
         // A search with fewer unfinished tasks than slots is waiting for something else.
         (self.agendas[id].left(Stage::Trials) >= slots).then_some(slots)
@@ -276,7 +276,7 @@ pub(super) mod tests {
     use crate::leader::workers::{IDLE_MS_MIN, REGISTERED_MS_MIN};
     use crate::ledger::State;
     use imgcalc_planning::build::Build;
-    use imgcalc_planning::plan::testing::build;
+    use imgcalc_planning::testing::build;
     use tokio::sync::oneshot;
 
     pub(in crate::leader) fn worker(name: &str, temporary: bool) -> WorkerFacts {

@@ -11,7 +11,7 @@ use super::request::{Lease, WorkReply};
 use crate::ledger::{BuildPhase, Command, Effect, Ending};
 use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_planning::placement::{Busy, Last, Problem, Ready, Share, Worker, place};
-use imgcalc_planning::plan::{Planned, Results, plan};
+use imgcalc_planning::plan::{Planned, Results};
 use imgcalc_planning::search::PARALLEL_MAX;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::task::{Start, Task, TaskId, Versions};
@@ -62,11 +62,12 @@ impl Core {
         unplanned.truncate(PLANS_PER_TURN);
         let count = unplanned.len();
         for id in unplanned {
-            let Some(build) = self.state.search(&id) else {
+            self.migrate(&id);
+            let Some(made) = self.state.plan(&id) else {
                 self.replan_job(&id, now_ms);
                 continue;
             };
-            let made = plan(build, &self.state);
+            self.store_answer(&id, &made);
             if made.complete && self.is_running(&id) {
                 let ending = made.refused.clone().map_or(Ending::Done, Ending::Refused);
                 self.finish(&id, ending, made.tasks.len(), now_ms);
@@ -102,10 +103,9 @@ impl Core {
     fn check_agendas(&self) {
         let few = self.state.tasks().len() < 64 && !self.is_idle();
         for (id, agenda) in self.agendas.iter().filter(|_| few) {
-            let Some(build) = self.state.search(id) else {
+            let Some(made) = self.state.plan(id) else {
                 continue;
             };
-            let made = plan(build, &self.state);
             let planned = made.tasks.iter().map(|planned| (planned.id, planned.status));
             assert!(
                 agenda.statuses().eq(planned),
@@ -167,8 +167,7 @@ impl Core {
                     if able > 0 && self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
                         tasks.push(planned);
                         // A task that may not suit every worker does not count.
-                        let has_failed = self.exclusions.failed_on(&planned.id).next().is_some()
-                            || !self.exclusions.conversions.unable(&planned.task).is_empty();
+                        let has_failed = self.exclusions.failed_on(&planned.id).next().is_some();
                         left -= usize::from(able == releases.len() && !has_failed);
                     }
                 }
@@ -276,13 +275,6 @@ impl Core {
                 problem
                     .excluded
                     .extend(unable.chain(kept).chain(&kept_away).map(|at| (task, *at)));
-                let failed = self.exclusions.conversions.unable(&planned.task);
-                if !failed.is_empty() {
-                    let has_failed = |at: &usize| failed.contains(&self.workers.known[names[*at]].facts.id);
-                    problem
-                        .excluded
-                        .extend((0..names.len()).filter(has_failed).map(|at| (task, at)));
-                }
                 problem.tasks.push(Ready::of(planned, index, &base));
                 tasks.push((build, &planned.task));
             }

@@ -3,7 +3,6 @@
 use super::core::Core;
 use super::request::Lease;
 use imgcalc_planning::plan::Planned;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, Task, TaskId};
 
 impl Core {
@@ -23,7 +22,7 @@ impl Core {
     /// The worker gets its even share of the build's ready trainings, so that some are left for the workers that will ask next.
     pub(super) fn fill_seats(&mut self, worker: &str, first: &mut Lease, now_ms: u64) {
         let facts = &self.workers.known[worker].facts;
-        let is_readable = self.state.format() >= Release::V0_7.ledger_format();
+        let is_readable = self.state.format() >= crate::ledger::FORMAT;
         if facts.seats < 2 || !is_readable || !self.can_share_gpu(&first.task, &first.id) {
             return;
         }

@@ -3,13 +3,12 @@
 
 use super::core::Core;
 use super::request::WorkerFacts;
-use crate::ledger::{Command, FIRST_FORMAT};
+use crate::ledger::Command;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Planned, Results};
 use imgcalc_planning::versions::{BuildVersions, Raise};
 use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::Versions;
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// A new leader knows all workers after this many heartbeats.
@@ -29,14 +28,6 @@ impl Core {
             );
             self.propose(Command::Upgrade { format });
         }
-    }
-
-    /// The versions of new builds and of imported profiles. The first format cannot record any.
-    pub(super) fn versions_of_new_builds(&self) -> Cow<'_, Versions> {
-        if self.state.format() == FIRST_FORMAT {
-            return Cow::Owned(Versions::unstated());
-        }
-        Cow::Borrowed(&self.versions)
     }
 
     /// The version of a task that a worker must run to take it.
@@ -89,7 +80,7 @@ impl Core {
     pub(super) fn raise_versions(&mut self, now_ms: u64) {
         // The clock may have been set back.
         self.began_at_ms = self.began_at_ms.min(now_ms);
-        if self.state.format() == FIRST_FORMAT || !self.knows_all_workers(now_ms) {
+        if !self.knows_all_workers(now_ms) {
             return;
         }
         let running = self.running_agendas().map(|(id, _)| id);

@@ -1,10 +1,10 @@
 //! The commands of the ledger. The state machine has no clock, so the leader puts the time into each command.
 
-use super::{FIRST_FORMAT, Fleet, Reading, State};
+use super::{Fleet, Reading, State};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::job::Job;
+use imgcalc_planning::stored::StoredAnswer;
 use imgcalc_planning::versions::Raise;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId};
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +53,8 @@ pub enum Command {
         builds: Vec<BuildId>,
         at_ms: u64,
     },
+    /// Stores the answer of a search, or its best net so far.
+    Seal { build: BuildId, answer: StoredAnswer },
     /// Ends a build that has nothing left to do.
     Finish {
         build: BuildId,
@@ -124,32 +126,15 @@ pub enum Command {
 }
 
 impl Command {
-    /// The first format of the ledger that can hold this command.
-    pub fn format(&self) -> u32 {
+    /// Whether coordinators of the previous release cannot read it.
+    pub fn is_new(&self) -> bool {
         match self {
-            Command::Submit { build, .. } => build.release().ledger_format(),
-            Command::Amend { amendment, .. } => amendment.release().ledger_format(),
-            Command::Adopt { records, .. } => {
-                let latest = records.iter().map(|record| record.task.release()).max();
-                latest.map_or(FIRST_FORMAT, Release::ledger_format)
-            }
-            Command::Lease { beside, .. } if !beside.is_empty() => Release::V0_7.ledger_format(),
-            Command::Lease { lenders, .. } if !lenders.is_empty() => Release::V0_6.ledger_format(),
-            Command::Direct { .. }
-            | Command::Retry { .. }
-            | Command::Finish { .. }
-            | Command::Remove { .. }
-            | Command::Lease { .. }
-            | Command::Complete { .. }
-            | Command::Fail { .. } => FIRST_FORMAT,
-            Command::SubmitJob { .. } | Command::Meter { .. } => Release::V0_5.ledger_format(),
-            Command::Rent { .. } => Release::V0_6.ledger_format(),
-            Command::Upgrade { .. }
-            | Command::Raise { .. }
-            | Command::Redo { .. }
-            | Command::Relocate { .. }
-            | Command::Fork { .. }
-            | Command::Restore { .. } => 2,
+            Command::Submit { build, .. } => build.is_new(),
+            Command::Adopt { records, .. } => records.iter().any(|record| record.task.is_new()),
+            Command::Lease { beside, .. } => !beside.is_empty(),
+            Command::Seal { .. } => true,
+            Command::Restore { part } => part.builds().values().any(|state| state.answer.is_some()),
+            _ => false,
         }
     }
 }

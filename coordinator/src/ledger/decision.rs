@@ -8,13 +8,14 @@ use imgcalc_planning::build::BuildId;
 use imgcalc_planning::confirm::Confirm;
 use imgcalc_planning::job::TaskRole;
 use imgcalc_planning::plan::Results;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, TaskId, Versions};
 use serde::{Deserialize, Serialize};
 
 /// The highest format of the ledger that this release reads. It is the version of log entries, snapshots and backups.
 /// A group uses a format once all of its peers read it.
-pub const FORMAT: u32 = Release::V0_7.ledger_format();
+pub const FORMAT: u32 = 8;
+/// The format of the previous release. Every peer of a group must read it.
+pub const PREVIOUS_FORMAT: u32 = 7;
 /// The format of a new ledger, until its first [`Command::Upgrade`].
 pub const FIRST_FORMAT: u32 = 1;
 
@@ -123,7 +124,7 @@ impl State {
         };
         let id = fresh.id();
         let stored = self.search(&id)?;
-        (self.format() >= Release::V0_4.ledger_format()).then(|| Decision::Resubmit {
+        Some(Decision::Resubmit {
             build: id,
             confirm: stored.confirmation_again(fresh).map(Box::new),
         })
@@ -160,6 +161,7 @@ impl State {
             }
             Command::Direct { .. }
             | Command::Retry { .. }
+            | Command::Seal { .. }
             | Command::Finish { .. }
             | Command::Remove { .. }
             | Command::Complete { .. }
@@ -177,12 +179,14 @@ impl State {
     /// Why this release does not accept a command. Replay refuses those that do not fit the state.
     fn objection(&self, command: &Command) -> Option<String> {
         match command {
-            Command::Upgrade { .. } => None,
-            _ if command.format() > self.format() => Some(
+            _ if command.is_new() && self.format() < FORMAT => Some(
                 "not every coordinator of the group can read this request yet; upgrade or remove the older ones, which \
                  `imgcalc peers list` shows"
                     .into(),
             ),
+            Command::Amend { amendment, .. } if amendment.is_obsolete() => {
+                Some("this request is from an imgcalc that is older than version 0.5.0; upgrade it".into())
+            }
             Command::Amend { build, amendment, .. } => self.builds().get(build)?.build.unfit(amendment),
             Command::SubmitJob { job, .. } => self.conflict(job),
             Command::Redo { build, .. } => Some(self.job(build)?.not_a_search()),

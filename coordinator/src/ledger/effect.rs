@@ -56,6 +56,8 @@ pub enum Effect {
     Quarantined {
         task: TaskId,
     },
+    /// The answer of a search is stored.
+    Sealed,
     /// The account of a build has a new reading.
     Metered,
     /// The ledger has changed in a way that may concern any build.

@@ -1,6 +1,7 @@
 //! The replicated state machine.
 
 mod account;
+mod answers;
 mod builds;
 mod check;
 mod fleet;
@@ -10,6 +11,7 @@ mod record;
 mod sharing;
 
 pub use account::{Account, Reading};
+pub use answers::plan_of;
 pub use fleet::{Fleet, Machine, RentedPool};
 pub use record::{Attempt, TaskRecord, TaskState};
 pub use sharing::Sharing;
@@ -19,6 +21,7 @@ use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Ended, Results};
 use imgcalc_planning::search::MachineTime;
+use imgcalc_planning::stored::StoredAnswer;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId, Versions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -62,6 +65,9 @@ pub struct BuildState {
     /// See [`State::account`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     account: Option<Account>,
+    /// `None` for a job, and for a search from before version 0.7.0 until it is migrated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer: Option<StoredAnswer>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -253,7 +259,10 @@ impl State {
                 let is_retried = |effect: &Effect| matches!(effect, Effect::Retried { .. });
                 if tasks.is_empty() || effects.iter().any(is_retried) {
                     effects.extend(self.reopen(builds));
-                    builds.iter().for_each(|id| self.await_answer(id));
+                    for id in builds {
+                        self.await_answer(id);
+                        self.break_seal(id);
+                    }
                 }
                 return effects;
             }
@@ -266,6 +275,7 @@ impl State {
                 },
                 _,
             ) => self.finish(build, ending, *tasks, *at_ms),
+            (Command::Seal { build, answer }, _) => self.seal(build, answer),
             (Command::Remove { builds, tasks, at_ms }, _) => self.remove(builds, tasks, *at_ms),
             (Command::Adopt { records, .. }, Decision::Adopt { tasks }) => {
                 let adopt = |(id, record)| self.adopt(id, record);
@@ -355,6 +365,7 @@ impl State {
             Some(record) if record.is_quarantined() => {
                 record.state = TaskState::Open;
                 record.forgiven = record.attempts.len();
+                self.break_seals_on(&id);
                 Effect::Retried { task: id }
             }
             Some(record) => refused(format!("{} is not abandoned", record.task)),
@@ -374,6 +385,7 @@ impl State {
             .entry(id)
             .or_insert_with(|| Arc::new(TaskRecord::new(task)));
         self.end(id, None, Some(outcome));
+        self.break_seals_on(&id);
         Effect::Committed { task: id }
     }
 
@@ -419,9 +431,17 @@ impl State {
             return Effect::AlreadyCommitted { task: id };
         }
         record.committed = Some(token);
+        let changes_answers = record.is_quarantined()
+            || record
+                .lost
+                .as_ref()
+                .is_some_and(|lost| !has_same_objects(lost, outcome));
         let attempt = record.attempts[at].clone();
         self.charge(&id, at_ms);
         self.charge_late(&attempt, at_ms);
+        if changes_answers {
+            self.break_seals_on(&id);
+        }
         if let Some(record) = self.tasks.get_mut(&id).map(Arc::make_mut)
             && let Some(mut ended) = record.lost.take()
         {
@@ -497,6 +517,13 @@ fn took(attempts: &[Attempt], token: u64, until_ms: u64) -> Option<(BuildId, Mac
             shared_ms,
         },
     ))
+}
+
+/// Whether a repeated task has written the same bytes as before.
+fn has_same_objects(lost: &Ended, outcome: &Outcome) -> bool {
+    let digests =
+        |outcome: &Outcome| Vec::from_iter(outcome.objects().into_iter().map(|(_, object)| object.digest));
+    lost.outcome.as_ref().map(digests) == Some(digests(outcome))
 }
 
 fn refused(reason: String) -> Effect {

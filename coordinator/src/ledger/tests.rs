@@ -5,7 +5,7 @@ mod releases;
 
 use super::{BuildPhase, Command, Effect, Ending, Record, State, Wanted};
 use imgcalc_planning::build::{Amendment, Build};
-use imgcalc_planning::plan::testing;
+use imgcalc_planning::testing;
 use imgcalc_shared::task::{Failure, FailureClass, Task};
 use proptest::prelude::*;
 

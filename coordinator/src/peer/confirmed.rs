@@ -7,7 +7,7 @@ use crate::leader::{
 use crate::replica::log::SimulatedDisk;
 use crate::replica::{Identity, Message, PeerId, Timing};
 use crate::view::Overview;
-use imgcalc_planning::plan::testing;
+use imgcalc_planning::testing;
 use imgcalc_shared::attempt::Reads;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -16,7 +16,7 @@ use super::waiting::Waiting;
 #[cfg(test)]
 use crate::leader::Answer;
 use crate::leader::{Core, Decided, LeaderError, LeaseTerms, Logbook, Request};
-use crate::ledger::{FIRST_FORMAT, FORMAT, Logged, State};
+use crate::ledger::{FORMAT, Logged, State};
 use crate::replica::log::ENTRY_BYTES_MAX;
 use crate::replica::log::{Disk, LogError};
 use crate::replica::{
@@ -224,7 +224,7 @@ impl<D: Disk> Node<D> {
         if self.replica.rolled_back() {
             return Err(NodeError::RolledBack(self.replica.id()));
         }
-        if !self.roster_is_stored && self.release.format > FIRST_FORMAT {
+        if !self.roster_is_stored {
             self.roster.write(&self.disk)?;
             self.roster_is_stored = true;
         }

@@ -1,6 +1,5 @@
 //! A single peer with simulated workers: leases, fencing, restarts, shared results.
 
-mod conversions;
 mod removed;
 mod workers;
 
@@ -13,7 +12,7 @@ use crate::ledger::{BuildPhase, Wanted};
 use crate::replica::log::{ENTRY_BYTES_MAX, Entry, EntryKind, Recovered};
 use crate::replica::{Identity, Timing};
 use imgcalc_planning::build::{Build, BuildId};
-use imgcalc_planning::plan::testing;
+use imgcalc_planning::testing;
 use imgcalc_shared::attempt::{Reads, Verdict};
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::path::Path;
@@ -188,7 +187,12 @@ async fn a_build_ends_when_all_its_tasks_are_done_and_a_restart_repeats_none() {
     let view = second.view(id.clone()).await.unwrap();
     assert_eq!(20 + rest, view.results.len());
     let (expected, _) = testing::run(&build, |_| 0, |_| false);
-    assert_eq!(view.plan(), expected, "same plan as without a restart");
+    assert!(view.answer.as_ref().unwrap().is_sealed());
+    assert_eq!(
+        view.plan().answer(&build),
+        expected.answer(&build),
+        "same answer as without a restart"
+    );
 
     // A build on the same data that merely samples more formats repeats none of the shared trainings.
     let wider = Build {

@@ -2,8 +2,8 @@
 
 use super::status;
 use crate::leader::LeaderError;
+use crate::peer::Peer;
 use crate::peer::admission::Standing;
-use crate::peer::{self, Peer};
 use crate::replica::{Identity, Message, PeerId};
 use imgcalc_proto::v1::peers_server::Peers;
 use imgcalc_proto::v1::*;
@@ -40,7 +40,10 @@ impl Peers for Service {
                 let bytes = partial.remove(&frame.from).unwrap_or_default();
                 let message = Message::decode(&bytes, frame.from, frame.to)
                     .map_err(|error| Status::invalid_argument(error.to_string()))?;
-                let greeting = frame.greeting.map_or_else(peer::Greeting::unstated, Into::into);
+                let greeting = frame
+                    .greeting
+                    .ok_or(Status::invalid_argument("the peer runs a release before 0.6.0"))?
+                    .into();
                 self.peer.message(message, greeting).await.map_err(status)?;
             }
         }

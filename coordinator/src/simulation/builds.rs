@@ -4,8 +4,12 @@ use crate::leader::Lease;
 use crate::ledger::{BuildPhase, State, TaskRecord};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::methods::chain::Strategy;
-use imgcalc_planning::plan::{Plan, Stage, plan, testing};
-use imgcalc_planning::search::{Algorithm, NetAlgorithm, NetScore};
+use imgcalc_planning::methods::nets::settings::NetSearch;
+use imgcalc_planning::methods::nets::settings::{NetAlgorithm, NetScore};
+use imgcalc_planning::methods::trials::settings::HyperSearch;
+use imgcalc_planning::plan::{Plan, Stage, plan};
+use imgcalc_planning::search::Algorithm;
+use imgcalc_planning::testing;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::BTreeMap;
@@ -39,12 +43,12 @@ pub(super) fn that_search() -> &'static [(Build, Undisturbed)] {
         embedding.name = "embedding".into();
         let mut nets = small(testing::over_nets(NetAlgorithm::Proxies { by: NetScore::Naswot }));
         nets.name = "nets".into();
-        if let Some(search) = &mut nets.search_nets {
+        if let Some(search) = nets.settings.get_mut::<NetSearch>() {
             (search.candidates, search.budget.trainings) = (5, Some(2));
         }
         let mut hyper = small(testing::searching(Algorithm::Random {}, None));
         hyper.name = "hyper".into();
-        if let Some(search) = &mut hyper.search_hyper {
+        if let Some(search) = hyper.settings.get_mut::<HyperSearch>() {
             search.search.budget.trainings = Some(4);
         }
         [embedding, nets, hyper].map(with_end).into()
@@ -89,14 +93,6 @@ pub(super) fn outcome(lease: &Lease) -> Outcome {
 
 /// Checks that the ledger has exactly the results of an undisturbed run of the build.
 pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected): &Undisturbed) {
-    // It arrived before the leader had heard from every peer.
-    if state.search(&build.id()).unwrap().width != build.width {
-        let stored = Build {
-            width: None,
-            ..build.clone()
-        };
-        return check_end(state, &stored, &undisturbed(&stored));
-    }
     let unmarked = |(id, record): (&TaskId, &Arc<TaskRecord>)| {
         let mut outcome = record.ended()?.outcome.clone()?;
         if let Outcome::Train(trained) = &mut outcome {
@@ -154,7 +150,7 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
 /// Checks a build that may have raised versions, and whose ids then differ from those of an undisturbed run: it has all
 /// its results, and unless a task was `given_up`, it has kept each one that it had before a raise.
 pub(super) fn check_upgraded(state: &State, id: &BuildId, build: &Build, given_up: bool) {
-    let plan = plan(build, state);
+    let plan = state.plan(id).unwrap();
     let is_done = |task: &TaskId| state.tasks().get(task).is_some_and(|record| record.is_done());
     assert!(
         plan.complete && plan.tasks.iter().all(|planned| is_done(&planned.id)),

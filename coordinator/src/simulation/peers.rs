@@ -199,11 +199,7 @@ impl World {
             Ok(node.copy().map(StateCopy::write).transpose()?)
         };
         let turned = turn();
-        let greeting = if peer.is_earlier {
-            Greeting::unstated()
-        } else {
-            node.greeting()
-        };
+        let greeting = node.greeting();
         for message in sent {
             self.send(id, message, &greeting);
         }

@@ -142,12 +142,6 @@ impl World {
                 }
                 self.dice.between(10, self.options.pace.look_ms_max)
             }
-            // A new group refuses a budget until it has heard which release each of its peers runs.
-            Err(LeaderError::Refused(_))
-                if self.options.tournament && matches!(person.wish, Some(Ask::Submit(_))) =>
-            {
-                50
-            }
             Err(LeaderError::Refused(_) | LeaderError::NameTaken { .. }) => {
                 person.wish = None;
                 50

@@ -1,9 +1,9 @@
 //! Peers and workers of two releases. In every third run they all start on the earlier one, which reads only the
-//! ledger's first format and knows nothing of versions. Each may be upgraded when it restarts.
+//! ledger's previous format. Each may be upgraded when it restarts.
 //! Once the faults are healed, all run the later release, which has raised the version of a kind of task.
 
 use super::{Options, World};
-use crate::ledger::{FIRST_FORMAT, FORMAT};
+use crate::ledger::{FORMAT, PREVIOUS_FORMAT};
 use crate::peer::node::Release;
 use crate::replica::PeerId;
 use imgcalc_shared::task::Versions;
@@ -18,7 +18,7 @@ impl World {
     pub(super) fn release(&self, is_earlier: bool) -> Release {
         let (format, versions) = match raised_kind(self.seed, self.options) {
             None => (FORMAT, Versions::current().clone()),
-            Some(_) if is_earlier => (FIRST_FORMAT, Versions::unstated()),
+            Some(_) if is_earlier => (PREVIOUS_FORMAT, Versions::current().clone()),
             Some(kind) => (FORMAT, Versions::current().clone().raised(kind)),
         };
         Release { format, versions }

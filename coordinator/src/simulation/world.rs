@@ -14,7 +14,6 @@ use super::worker::SimWorker;
 use crate::leader::{LeaderError, WorkReply};
 use crate::peer::Greeting;
 use crate::replica::{Image, Message, PeerId};
-use imgcalc_shared::task::Versions;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -303,12 +302,6 @@ impl World {
         let peer = call.peer;
         let wall = self.wall(peer);
         let call = self.calls.get_mut(&id).expect("found above");
-        // The earlier release does not ask workers for their versions.
-        if let Ask::Register(facts) = &mut call.ask
-            && self.peers.get(&peer).is_some_and(|peer| peer.is_earlier)
-        {
-            facts.versions = Versions::unstated();
-        }
         let Some(node) = self.peers.get_mut(&peer).and_then(|peer| peer.node.as_mut()) else {
             let call = self.calls.remove(&id).expect("found above");
             return self.after(1, Event::Answered(id, call.caller, Err(silence())));

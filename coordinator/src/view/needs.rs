@@ -4,7 +4,6 @@ use crate::ledger::{BuildPhase, Command, State, TaskRecord};
 use imgcalc_data::space::{BuildNeeds, Needs, Training};
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::job::TaskRole;
-use imgcalc_planning::plan::plan;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Outcome, Start, Task, TaskId};
@@ -35,17 +34,20 @@ impl Removal {
         let all = state.searches();
         let (gone, rest): (Vec<_>, Vec<_>) = all.partition(|(id, _)| builds.contains(id));
         let datasets: BTreeSet<Digest> = gone.iter().flat_map(|(_, build)| build.datasets()).collect();
-        let planned = |build: &Build| plan(build, state).tasks.into_iter().map(|planned| planned.id);
-        let own: BTreeSet<TaskId> = gone.iter().flat_map(|(_, build)| planned(build)).collect();
+        let planned = |id: &BuildId| {
+            state
+                .plan(id)
+                .into_iter()
+                .flat_map(|plan| plan.tasks)
+                .map(|planned| planned.id)
+        };
+        let own: BTreeSet<TaskId> = gone.iter().flat_map(|(id, _)| planned(id)).collect();
         // Deriving a plan takes a while. Builds on other datasets share only profiles, which are small.
         let related = rest
             .iter()
             .filter(|(_, build)| build.datasets().any(|dataset| datasets.contains(&dataset)));
         let starts = rest.iter().filter_map(|(_, build)| build.start.parent());
-        let others: BTreeSet<TaskId> = related
-            .flat_map(|(_, build)| planned(build))
-            .chain(starts)
-            .collect();
+        let others: BTreeSet<TaskId> = related.flat_map(|(id, _)| planned(id)).chain(starts).collect();
         let is_used = |id: &TaskId, record: &TaskRecord| {
             if TaskRole::of(&record.task).is_some() {
                 return !record
@@ -143,7 +145,7 @@ pub fn build_needs(id: &BuildId, build: &Build) -> BuildNeeds {
             Some(build.dataset),
             script(&build.net),
             weights,
-            build.model.as_ref().map(|setup| setup.model.digest),
+            build.model().map(|setup| setup.model.digest),
         ]
         .into_iter()
         .chain(
@@ -159,7 +161,12 @@ pub fn build_needs(id: &BuildId, build: &Build) -> BuildNeeds {
                 }),
         )
         .flatten()
-        .chain(build.tournament.iter().flat_map(|tournament| tournament.uses()))
+        .chain(
+            build
+                .tournament()
+                .into_iter()
+                .flat_map(|tournament| tournament.uses()),
+        )
         .collect(),
     }
 }

@@ -3,7 +3,6 @@
 
 use super::{Padding, Placement, SIDE_MAX, Window, centred};
 use crate::format::Size;
-use crate::release::Release;
 use std::fmt;
 use std::str::FromStr;
 
@@ -123,25 +122,6 @@ impl Frame {
     /// Where a picture of this size lies in the result.
     fn place(self, size: Size, result: Size) -> Window {
         centred(size, if self.padding().is_at_end { size } else { result })
-    }
-
-    /// The first release that knows it.
-    pub fn release(self) -> Release {
-        match self {
-            Frame::Stretch
-            | Frame::Crop(_)
-            | Frame::CropFloor(_)
-            | Frame::Squash(_)
-            | Frame::Letterbox
-            | Frame::Shorter(..)
-            | Frame::Unchanged => Release::A55b8344,
-            Frame::ShorterFloor(..)
-            | Frame::Multiple(_)
-            | Frame::Within { .. }
-            | Frame::Near { .. }
-            | Frame::Strided { .. } => Release::V0_3,
-            Frame::Patches { .. } | Frame::Padded(_) => Release::V0_5,
-        }
     }
 
     /// Whether it changes an image's proportions.

@@ -1,7 +1,6 @@
 //! The kinds of model, and the one table of what is known about each.
 
 use crate::fit::{Frame, Padding};
-use crate::release::Release;
 use serde::{Deserialize, Serialize};
 
 /// What a model's outputs mean.
@@ -98,8 +97,6 @@ pub struct KindFacts {
     pub overlap_max: f32,
     /// Whether it also does so if their classes differ.
     pub suppresses_across_classes: bool,
-    /// The first release that knows it.
-    pub release: Release,
 }
 
 impl Kind {
@@ -134,7 +131,6 @@ impl Kind {
             suppresses_across_classes: false,
             threshold: 0.5,
             overlap_max: f32::INFINITY,
-            release: Release::A55b8344,
         };
         let yolo = |name, overlap_max| KindFacts {
             is_normalised: false,
@@ -143,12 +139,10 @@ impl Kind {
             ..row(name, Answer::Objects, Frame::Letterbox)
         };
         let plain = |name, answer| KindFacts {
-            release: Release::V0_3,
             ..row(name, answer, Frame::Stretch)
         };
         let rtdetr = |name| KindFacts {
             frame: Frame::Stretch,
-            release: Release::V0_3,
             ..yolo(name, f32::INFINITY)
         };
         match self {
@@ -178,12 +172,10 @@ impl Kind {
                 takes_bgr_levels: true,
                 threshold: 0.3,
                 suppresses_across_classes: true,
-                release: Release::V0_5,
                 ..yolo("yolox", 0.45)
             },
             Kind::ScoredBoxes => KindFacts {
                 overlap_max: 0.45,
-                release: Release::V0_5,
                 ..row("scored-boxes", Answer::Objects, Frame::Stretch)
             },
         }

@@ -1,6 +1,5 @@
 //! The codecs of ordinary files, and the one table of what is known about each.
 
-use crate::release::Release;
 use std::fmt;
 
 /// How the pixel values of an image are compressed. Lossy codecs have a quality of 0 to 100, each on its own scale.
@@ -77,8 +76,6 @@ pub struct CodecFacts {
     pub same_input: Codec,
     /// What the sides may be divided by.
     pub divisors: &'static [u8],
-    /// The first release that knows it.
-    pub release: Release,
 }
 
 impl FileType {
@@ -115,7 +112,6 @@ impl Codec {
             for_models: [&[]; 2],
             same_input,
             divisors: &[1, 2, 4, 8],
-            release: Release::Af1066c7,
         };
         match self {
             Codec::Jpeg(_) => CodecFacts {
@@ -131,7 +127,6 @@ impl Codec {
                 pillow: Some(r#""JPEG", quality={q}, subsampling="4:4:4", optimize=True"#),
                 for_nets: [&[50, 95], &[]],
                 for_models: [&[50, 90], &[]],
-                release: Release::A55b8344,
                 ..row("jpeg444-{q}", "JPEG {q} in 4:4:4", self)
             },
             Codec::Webp(_) => CodecFacts {
@@ -145,7 +140,6 @@ impl Codec {
                 file_type: Some(FileType::Webp),
                 variant: " with sharp YUV",
                 for_nets: [&[5, 50, 80, 95], &[]],
-                release: Release::A55b8344,
                 ..row("webp-sharp-{q}", "WebP {q} with sharp YUV", self)
             },
             Codec::Avif(_) => CodecFacts {
@@ -153,7 +147,6 @@ impl Codec {
                 pillow: Some(r#""AVIF", quality={q}, subsampling="4:2:0""#),
                 for_nets: [&[20, 50, 80], &[10, 35, 60, 85]],
                 for_models: [&[20, 50, 80], &[10, 35, 60, 80, 95]],
-                release: Release::A55b8344,
                 ..row("avif-{q}", "AVIF {q}", self)
             },
             Codec::Avif444(_) => CodecFacts {
@@ -162,7 +155,6 @@ impl Codec {
                 pillow: Some(r#""AVIF", quality={q}, subsampling="4:4:4""#),
                 for_nets: [&[10, 35, 60, 85], &[]],
                 for_models: [&[10, 35, 60, 80, 95], &[]],
-                release: Release::A55b8344,
                 ..row("avif444-{q}", "AVIF {q} in 4:4:4", self)
             },
             Codec::Png => CodecFacts {

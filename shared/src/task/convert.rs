@@ -49,16 +49,6 @@ pub struct Portion {
     pub count: NonZeroU32,
 }
 
-impl ConvertTask {
-    /// Whether both are portions of the same work.
-    pub fn is_beside(&self, other: &ConvertTask) -> bool {
-        self.run == other.run
-            && self.step == other.step
-            && self.out == other.out
-            && self.request == other.request
-    }
-}
-
 impl ConvertStep {
     /// Whether it belongs to a table of predictions.
     pub fn is_of_table(self) -> bool {

@@ -12,7 +12,6 @@ use super::{
 use crate::dataset::ObjectRef;
 use crate::format::Format;
 use crate::model::{Calibration, Model, Rules};
-use crate::release::Release;
 use crate::training::Net;
 
 /// See [`super::ModelStep::Faster`].
@@ -184,33 +183,6 @@ pub struct StepTime {
 }
 
 impl FasterStep {
-    /// The first release whose workers read it.
-    pub(super) fn release(&self) -> Release {
-        if matches!(self, FasterStep::Compare { scores: true, .. })
-            || matches!(self, FasterStep::Measure { cascade, .. } if !cascade.calibrations.is_empty())
-        {
-            return Release::V0_5;
-        }
-        let is_new = |step: &CascadeStep| match step {
-            CascadeStep::Student(_) => false,
-            CascadeStep::ScaledStudent(_) => true,
-            CascadeStep::Last(last, _) => last.scaled_jpeg || last.float16.is_some(),
-        };
-        Release::V0_3.max(Release::V0_4.when(match self {
-            FasterStep::Teach(_) | FasterStep::Time { .. } => false,
-            FasterStep::Export { net, .. } => net.release() > Release::V0_3,
-            FasterStep::Lighten {
-                float16, scaled_jpeg, ..
-            } => *float16 || *scaled_jpeg,
-            FasterStep::Compare { steps, .. } => steps.iter().any(is_new),
-            FasterStep::TeachScaled(_)
-            | FasterStep::Record
-            | FasterStep::See(_)
-            | FasterStep::Price { .. }
-            | FasterStep::Measure { .. } => true,
-        }))
-    }
-
     /// The class that it measures times on, if it does.
     pub(super) fn hardware(&self) -> Option<&str> {
         match self {

@@ -3,7 +3,6 @@
 use super::{Codec, Encoding, TaskId};
 use crate::digest::Digest;
 use crate::format::{Family, Format, Size};
-use crate::release::Release;
 use serde::{Deserialize, Serialize};
 
 /// The input of a net.
@@ -56,19 +55,6 @@ impl Input {
         match self {
             Input::Encoded(encoding) => Some(encoding.codec),
             Input::Format(_) | Input::Pixels => None,
-        }
-    }
-
-    /// The first release that can read it.
-    pub fn release(self) -> Release {
-        match self {
-            Input::Format(format) if format.has_positions() => Release::A55b8344,
-            Input::Format(format) => Release::E82cca72.when(format.has_table()),
-            Input::Encoded(own) => Release::E82cca72
-                .when(own.multiplier != 1)
-                .max(own.codec.facts().release)
-                .max(Release::V0_6.when(own.is_sharp)),
-            Input::Pixels => Release::Af1066c7,
         }
     }
 

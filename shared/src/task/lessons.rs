@@ -54,14 +54,7 @@ pub struct Lessons {
     pub balance: Option<f64>,
 }
 
-impl Lessons {
-    /// Whether workers from before version 0.4.0 cannot train on them.
-    pub(crate) fn has_recipe(&self) -> bool {
-        self.keeps_statistics
-            || !self.features.is_empty()
-            || self.frozen.or(self.temperature).or(self.balance).is_some()
-    }
-}
+impl Lessons {}
 
 /// A pretrained net without its head, on a student's pictures.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -10,7 +10,6 @@ use crate::detection::Hit;
 use crate::digest::Digest;
 use crate::format::{Family, Positions, Size, Table};
 use crate::model::Model;
-use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::Range;
@@ -190,23 +189,6 @@ impl ModelTask {
             ModelStep::Compare { by_class: true, .. }
                 | ModelStep::Faster(FasterStep::Compare { by_class: true, .. })
         )
-    }
-
-    pub(super) fn release(&self) -> Release {
-        let is_new = self.is_by_class() || !self.recorded.is_empty();
-        let least = self.model.release().max(Release::V0_4.when(is_new));
-        let storages = match &self.step {
-            ModelStep::Faster(step) => return least.max(step.release()),
-            ModelStep::Probe(_) => &[][..],
-            ModelStep::Sketch { storage, .. } => std::slice::from_ref(storage),
-            ModelStep::Compare { storages, .. } | ModelStep::Time { storages, .. } => storages,
-        };
-        let inputs = storages.iter().map(|one| one.input().release());
-        let has_details = matches!(
-            self.step,
-            ModelStep::Compare { details: true, .. } | ModelStep::Sketch { .. }
-        );
-        inputs.fold(least.max(Release::V0_3.when(has_details)), Release::max)
     }
 
     /// How often the model runs on an image, for all images together.

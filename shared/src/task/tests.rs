@@ -1,4 +1,5 @@
 use super::*;
+use crate::dataset::Subset;
 use crate::format::{Format, Sampling};
 use crate::profile::AccessProfile;
 use crate::training::{Hyper, Net, Representation};

@@ -1,16 +1,14 @@
 //! The version of each kind of task. It is part of a task's id, so the results of different versions are never confused.
 
 use super::Task;
-use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 19] = [
+const CURRENT: [(&str, u32); 18] = [
     ("columns", 1),
     ("conversion", 1),
-    ("convert", 1),
     ("embed", 1),
     ("evaluate", 1),
     ("model", 1),
@@ -41,6 +39,9 @@ const UNSTATED: [(&str, u32); 9] = [
     ("supernet", 2),
     ("train", 2),
 ];
+
+/// What workers list among their kinds of tasks to say which inputs they read: those of the previous release, and [new](Task::is_new) ones.
+const MARKS: [&str; 2] = ["inputs_7", "inputs_8"];
 
 static RUNNING: OnceLock<Versions> = OnceLock::new();
 
@@ -82,7 +83,7 @@ impl Versions {
 
     /// Whether a worker with these versions can read this task, and run it at this version.
     pub fn takes(&self, task: &Task, version: u32) -> bool {
-        self.runs(task.kind_name(), version) && task.release().mark().is_none_or(|mark| self.runs(mark, 1))
+        self.runs(task.kind_name(), version) && self.runs(MARKS[usize::from(task.is_new())], 1)
     }
 
     /// The same versions, without the newer kinds that are still at their first version. [`Versions::of`] implies those,
@@ -101,8 +102,7 @@ impl Versions {
 
     fn of_this_release() -> Versions {
         let mut versions = Versions::from_table(&CURRENT);
-        let marks = Release::ALL.into_iter().filter_map(Release::mark);
-        versions.0.extend(marks.map(|mark| (mark.into(), 1)));
+        versions.0.extend(MARKS.map(|mark| (mark.into(), 1)));
         versions
     }
 

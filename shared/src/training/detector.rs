@@ -85,11 +85,6 @@ impl Net {
         }
     }
 
-    /// Whether it is a detector with anchors of its own, which release e82cca72 cannot read.
-    pub fn has_anchors(&self) -> bool {
-        self.detector().is_some_and(|detector| detector.anchors.is_some())
-    }
-
     /// What the net predicts.
     pub fn truth(&self) -> Truth {
         match self {

@@ -2,9 +2,12 @@
 
 use imgcalc_cluster::{READY_AFTER, workers_for};
 use imgcalc_planning::build::{Amendment, Build};
-use imgcalc_planning::plan::testing::{build, outcome, over_nets, searching};
+use imgcalc_planning::methods::nets::settings::NetSearch;
+use imgcalc_planning::methods::nets::settings::{NetAlgorithm, NetScore};
+use imgcalc_planning::methods::trials::settings::HyperSearch;
 use imgcalc_planning::plan::{Ended, Pace, Plan, Planned, Readiness, Stage, plan, ready_after};
-use imgcalc_planning::search::{Algorithm, Budget, NetAlgorithm, NetScore};
+use imgcalc_planning::search::{Algorithm, Budget};
+use imgcalc_planning::testing::{build, outcome, over_nets, searching};
 use imgcalc_shared::task::TaskId;
 use imgcalc_tests::dice::Dice;
 use std::collections::{BTreeMap, BTreeSet};
@@ -345,14 +348,14 @@ fn made(kind: u8) -> Build {
         },
         2 => {
             let mut build = over_nets(NetAlgorithm::Proxies { by: NetScore::Naswot });
-            if let Some(search) = &mut build.search_nets {
+            if let Some(search) = build.settings.get_mut::<NetSearch>() {
                 (search.budget, search.candidates, search.parallel) = (budget, 80, 8);
             }
             build
         }
         _ => {
             let mut build = searching(Algorithm::Asha { eta: 3 }, Some("1x1-b8-k4-q50"));
-            if let Some(search) = &mut build.search_hyper {
+            if let Some(search) = build.settings.get_mut::<HyperSearch>() {
                 (search.parallel, search.widens, search.search.budget) = (1, true, budget);
             }
             build

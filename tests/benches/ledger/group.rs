@@ -260,7 +260,7 @@ fn coordinator(index: usize, ports: &[u16], folder: &Path, timeouts: Timeouts) -
         .map(|(id, port)| format!("{id}=127.0.0.1:{port}"))
         .collect();
     let mut command = programs::imgcalc();
-    command.arg("serve").args([
+    command.arg("coordinator").args([
         format!("--data-dir={}", folder.join(format!("c{index}")).display()),
         format!("--id={}", index + 1),
         format!("--peers={}", peers.join(",")),

@@ -3,7 +3,7 @@
 use crate::training;
 use anyhow::Context;
 use imgcalc_bench::{Bench, Table, short};
-use imgcalc_planning::methods::sensitivity::{Estimate, SensitivityFacts};
+use imgcalc_planning::research::sensitivity::{Estimate, SensitivityFacts};
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 

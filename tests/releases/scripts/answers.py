@@ -10,53 +10,14 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any
 
-import specs
-from programs import BASE, Programs, Server, ensure
+from programs import Programs, Server, ensure
 
 # Recorded instead of a value that differs from run to run or between releases. The field must still exist.
 ANY = "<any>"
-# The paths of such fields, by the end of the question.
-VARYING = {
-    " df": ("data_dir.bytes", "data_dir.parts"),
-    " status stopped": ("seconds_left",),
-    " /api/overview": ("place",),
-    "/ranked": ("baseline_table",),
-    " /v2": ("version",),
-}
+# Fields that are no stored data: the second names that they had in the first release, and estimates.
+IGNORED = {"standing", "host", "places", "place", "account", "bytes_asked", "bytes_moved", "jpeg", "seconds_left", "device_seconds"}
 # Processors differ in the last digits of a prediction, and sooner in those of a net's output.
 TOLERANCE, NET_TOLERANCE = 1e-6, 1e-3
-
-
-def questions(programs: Programs) -> Iterator[str]:
-    """What is recorded for a new fixture."""
-
-    def files(pattern: str) -> list[str]:
-        return sorted(str(file.relative_to(programs.root)) for file in programs.root.glob(pattern))
-
-    for imgcalc in ("imgcalc", "imgcalc --data-dir data-snapshot"):
-        yield f"{imgcalc} ls"
-        for build in specs.BUILDS:
-            yield f"{imgcalc} status {build}"
-        yield f"{imgcalc} gc --older-than 0s"
-    yield from (f"imgcalc explore {build} --all" for build in specs.BUILDS)
-    for options in ("", " --baselines", " --buckets", " --space 1000B --limit 1"):
-        yield f"imgcalc explore chain{options}"
-    for subject in ("hyper", "hyper 0", "nets", "nets --net 0", "embedding", "sensitivity"):
-        yield f"imgcalc explain {subject}"
-    yield from ("imgcalc df", "imgcalc rm build chain", f"imgcalc weights --base {BASE}", f"imgcalc nets --base {BASE}")
-    for dataset in ("shapes", "grey", "scenes", "tiles"):
-        yield from (f"imgcalc {verb} {dataset} --base {BASE}" for verb in ("data verify", "data stats", "inspect"))
-    columns = files("base/columns/*/*/rg-00000")
-    yield from (f"imgcalc inspect {file}" for file in files("inputs/*.ic") + files("*.onnx") + columns[:1])
-    yield from (f"imgcalc data cat {file} --images 0..1" for file in columns)
-    inputs = " ".join(files("inputs/*.png") + files("inputs/*.1x1-*.ic"))
-    for packages in ("plain.onnx", "steps.onnx steps.first.onnx"):
-        yield f"imgcalc-host {packages} => imgcalc classify --host ADDRESS {inputs}"
-        yield f"imgcalc-host {packages} => GET /v2/models/chain"
-    yield "imgcalc-host plain.onnx => GET /v2"
-    yield "imgcalc web => GET /api/overview"
-    for view in ("brief", "formats", "ranked", "explore", "tasks", "trainings"):
-        yield f"imgcalc web => GET /api/builds/chain/{view}"
 
 
 class Asker(ExitStack):
@@ -80,16 +41,6 @@ class Asker(ExitStack):
         else:
             text = self.programs.run(f"{command} --json")
         return json.loads(text.replace(str(self.programs.root), "."))
-
-    def record(self, question: str) -> Any:
-        answer = self.ask(question)
-        for path in (path for end, paths in VARYING.items() if question.endswith(end) for path in paths):
-            *parents, field = path.split(".")
-            place = answer
-            for parent in parents:
-                place = place[parent]
-            place[field] = ANY
-        return answer
 
     def check(self, question: str, recorded: Any) -> None:
         answer = self.ask(question)
@@ -115,7 +66,7 @@ def ensure_kept(old: Any, new: Any, tolerance: float = TOLERANCE) -> None:
 def differences(old: Any, new: Any, tolerance: float, path: str) -> Iterator[str]:
     """Fields may be added, but none may change or vanish."""
     if isinstance(old, dict) and isinstance(new, dict):
-        for field in old:
+        for field in old.keys() - IGNORED:
             if field in new:
                 yield from differences(old[field], new[field], tolerance, f"{path}.{field}")
             else:

@@ -1,27 +1,25 @@
-"""Checks that programs still open what a release stored, and still offer what it offered.
+"""Checks that programs still open what a release stored.
 
 Prints a line that begins with BROKEN for each promise that does not hold, and then exits with status 1.
 """
 
 import argparse
-import itertools
 import json
 import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 
 import extra
-import surface
+import migration
 import work
-from answers import Asker, ensure_kept
+from answers import ANY, Asker, ensure_kept
 from programs import NAMES, Broken, Programs, ensure, extract
 
 RELEASES = Path(__file__).resolve().parents[1]
-CHECKOUT = RELEASES.parents[1]
-PARTS = ("answers", "surface", "work", *extra.PARTS)
+PARTS = ("answers", "migration", "work", *extra.PARTS)
 
 
 class Tally:
@@ -46,7 +44,7 @@ def unpack(release: Path, folder: Path, root: Path) -> Programs:
     # as an original.
     for name in ("data", "data-snapshot"):
         unpacked = (root / name).rename(root / "unpacked")
-        with programs.serving(f"imgcalc --data-dir {name} serve"):
+        with programs.serving(f"imgcalc --data-dir {name} coordinator"):
             pass
         shutil.rmtree(root / name / "ledger")
         shutil.copytree(unpacked, root / name, dirs_exist_ok=True, ignore=shutil.ignore_patterns("stamp"))
@@ -62,31 +60,21 @@ def check_answers(release: Path, programs: Programs, tally: Tally) -> None:
                 asker.check(question, answer)
 
 
-def check_surface(release: Path, programs: Programs, source: Path, tally: Tally, offered: set[str]) -> None:
-    """`offered` collects the lines that hold. Releases share most lines, and each needs only one try."""
-    lines = (line.split(" ", 1) for line in (release / "surface.txt").read_text().splitlines())
-    for kind, group in itertools.groupby(lines, lambda line: line[0]):
-        with tally.promise(kind), ExitStack() as servers:
-            _, has = surface.open_kind(kind, programs, source, servers)
-            for _, name in group:
-                with tally.promise(f"{kind} {name}"):
-                    ensure(f"{kind} {name}" in offered or has(name), "it is gone")
-                    offered.add(f"{kind} {name}")
-
-
 def check_extra(archive: Path, part: str, folder: Path, temporary: Path, tally: Tally) -> None:
     parts = extra.ARCHIVES[archive.name]
     expected = extra.expected(archive)
-    unchecked = expected.keys() - {extra.name(probe) for probes in parts.values() for probe in probes}
+    unchecked = expected.keys() - extra.NOT_STORED - {extra.name(probe) for probes in parts.values() for probe in probes}
     ensure(not unchecked, f"extra.ARCHIVES has no probes for the recorded results {sorted(unchecked)}")
     for probe, programs in extra.prepared(archive, part, folder, temporary):
         # A probe may be newer than the release.
         if (name := extra.name(probe)) in expected:
+            for place in extra.REPLANNED.get((archive.parent.name, name), []):
+                expected[name][place] = ANY
             with tally.promise(name):
                 ensure_kept(expected[name], extra.result(probe, programs), parts[part][probe])
 
 
-def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...], offered: set[str]) -> bool:
+def check(release: Path, folder: Path, parts: tuple[str, ...]) -> bool:
     """Whether the programs in `folder` keep all promises. If not, the unpacked files are left for inspection."""
     tally, temporary = Tally(), Path(tempfile.mkdtemp(prefix="imgcalc-release-"))
     for part in parts:
@@ -95,11 +83,14 @@ def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...], off
                 if part in its_parts and (release / name).is_file():
                     check_extra(release / name, part, folder, temporary, tally)
             continue
+        if part == "migration":
+            for place, programs in migration.ledgers(release, folder, temporary / part):
+                with tally.promise(f"the migration of {place}"):
+                    migration.check(programs)
+            continue
         programs = unpack(release, folder, temporary / part)
         if part == "answers":
             check_answers(release, programs, tally)
-        elif part == "surface":
-            check_surface(release, programs, source, tally, offered)
         else:
             for step in work.STEPS:
                 with tally.promise(step.__name__.replace("_", " ")):
@@ -129,8 +120,8 @@ def programs_folder(text: str) -> Path:
 
 
 def release_folder(text: str) -> Path:
-    if not Path(text, "surface.txt").is_file():
-        raise argparse.ArgumentTypeError(f"{text} has no surface.txt; name a folder that `make release-fixture` wrote")
+    if not any(Path(text).glob("fixture.tar.*")):
+        raise argparse.ArgumentTypeError(f"{text} has no fixture")
     return Path(text)
 
 
@@ -138,13 +129,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", type=programs_folder, help="folder with the three programs, such as target/debug")
     parser.add_argument("releases", type=release_folder, nargs="*", help="folders of releases [default: all]")
-    parser.add_argument("--source", type=Path, default=CHECKOUT, help="checkout of the programs [default: this one]")
     parser.add_argument("--only", choices=PARTS, action="append", help="check only this part; may be repeated")
     arguments = parser.parse_args()
-    releases = arguments.releases or sorted(file.parent for file in RELEASES.glob("*/surface.txt"))
+    releases = arguments.releases or sorted(file.parent for file in RELEASES.glob("*/answers.jsonl"))
     parts = tuple(dict.fromkeys(arguments.only or possible_parts(releases)))
-    offered: set[str] = set()
-    held = [check(release, arguments.programs, arguments.source, parts, offered) for release in releases]
+    held = [check(release, arguments.programs, parts) for release in releases]
     return 0 if held and all(held) else 1
 
 

@@ -36,6 +36,18 @@ JOINT = "joint.tar.xz"
 # In each archive: the result of each probe, by its name.
 EXPECTED = "expected.json"
 
+# Recorded results that are about new builds.
+NOT_STORED = {"a new find keeps its fields and can be deployed", "the specs run as new builds"}
+
+# Places in a probe's result that held only while a continued search kept the rules of its release.
+REPLANNED = {
+    ("a55b8344", "the same find does no new work"): [0],
+    ("a55b8344", "the interrupted find goes on"): [1],
+    ("2a150bc2", "the same search does no new work"): [0],
+    ("2a150bc2", "the interrupted student goes on from its checkpoint"): [2],
+    ("2a150bc2", "the half filled table is kept and completed"): [1, 2],
+}
+
 Probe = Callable[[Programs], Any]
 
 # The probes in the order in which they run, each with its tolerance.
@@ -192,10 +204,6 @@ JOINT_PARTS: dict[str, dict[Probe, float]] = {
         joint_programs.the_search_with_truncated_nets_opens_and_trains_nothing: TOLERANCE,
         joint_programs.the_truncated_net_is_deployed_again: NET_TOLERANCE,
     },
-    "anew": {
-        joint_programs.a_new_find_keeps_its_fields_and_can_be_deployed: NET_TOLERANCE,
-        joint_programs.the_specs_run_as_new_builds: NET_TOLERANCE,
-    },
     "reuse": {
         joint_tables.tables_are_written_again_from_their_answers: TOLERANCE,
         joint_tables.moved_images_and_a_table_beside_reuse_the_answers: NET_TOLERANCE,
@@ -215,7 +223,7 @@ JOINT_PARTS: dict[str, dict[Probe, float]] = {
 }
 # The folder of JOINT in which each part runs.
 JOINT_FOLDERS = {
-    **dict.fromkeys(("joint", "budgets", "anew", "python"), "done"),
+    **dict.fromkeys(("joint", "budgets", "python"), "done"),
     **dict.fromkeys(("reuse", "heads", "parquet"), "predictions"),
     "killed": "half",
     "truncated": "truncated",

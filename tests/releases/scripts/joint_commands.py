@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import json_fields
 import work
 from extra_programs import ask
 from faster_programs import paths, weights, without_sentences
@@ -25,8 +24,6 @@ BUDGETS = ("50s", "70s", "2min", "5min", "15min", "1h")
 # `tuned` has all three searches and a raised budget. In `truncated`, a pretrained ResNet-18 competes without its last stages.
 TUNED = "imgcalc build specs/tuned.toml"
 TRUNCATED = "imgcalc build specs/truncated.toml"
-# A sample of what `find` prints, of which only the fields count.
-SAMPLE = "fields.json"
 # Each release estimates or counts these anew.
 ESTIMATES = {"story", "versions", "seconds_left", "worker_seconds_left", "worker_seconds_total", "money_total"}
 
@@ -120,10 +117,8 @@ def verdict(found: Any) -> Any:
 
 def lacking(programs: Programs, found: Any) -> list[str]:
     """What a script for the release would miss in the confirmation of a joint search."""
-    sample = json.loads((programs.root / SAMPLE).read_text())
     used = found.get(found.get("use")) or {}
     return [
-        *json_fields.faults(json_fields.common([sample]), found),
         *(f".{field} is null" for field in ("format", "reference", "joint", "recipes") if not found.get(field)),
         *(
             f"the row in `use` lacks {field}"

@@ -3,7 +3,6 @@
 A stored search must keep its results. Of a new search, only the fields of its JSON are checked, and never its net or its format.
 """
 
-import shutil
 from collections.abc import Callable
 from typing import Any
 
@@ -144,19 +143,3 @@ def the_refused_build_goes_on_with_a_larger_budget(programs: Programs) -> Any:
     status = ask(programs, "imgcalc status poor")
     after = status["spending"]
     return is_refused, build_ids(programs) == builds, status["state"], after["limit"], after["seconds"] > before["seconds"] > 0
-
-
-def a_new_find_keeps_its_fields_and_can_be_deployed(programs: Programs) -> Any:
-    for folder in ("data", "base"):
-        shutil.rmtree(programs.root / folder, ignore_errors=True)
-    found = find(programs)
-    return lacking(programs, found), found["joint"]["time"], deploys_its_answer(programs, "photos", found)
-
-
-def the_specs_run_as_new_builds(programs: Programs) -> Any:
-    for folder in ("data", "base/tasks"):
-        shutil.rmtree(programs.root / folder)
-    for name in ("photos", "tuned", "preset"):
-        programs.run(f"imgcalc plan specs/{name}.toml")
-    found = confirmation(programs, TUNED)
-    return lacking(programs, found), deploys_its_answer(programs, "tuned", found)

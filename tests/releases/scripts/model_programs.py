@@ -12,7 +12,6 @@ from programs import BASE, Programs
 # A table, and factors for positions.
 PLACED = "1x1-b8-square-k4-q90-z20-tebca99ab.b9bb9cff.7689dedg-p8bacc.a646c.a545b.9555b.9899b"
 FINISHED = f"imgcalc find photos --model classifier.onnx --base {BASE} --mean 0.5 --std 0.5 --resize crop-176 --lose 10%"
-STOPPED = f"imgcalc find few --model embedder.onnx --kind embedder --base {BASE} --name stopped --lose 40%"
 CASCADE = "waves.onnx waves.first.onnx waves.first-2.onnx"
 
 
@@ -49,7 +48,7 @@ def finds_its_build(programs: Programs, command: str, build: str) -> bool:
         find(programs, command)
     else:
         find(programs, f"{command} --spec-only")
-        with programs.serving("imgcalc serve"):
+        with programs.serving("imgcalc coordinator"):
             programs.run(f"imgcalc submit data/specs/{build}.toml --hardware {hardware(programs)}")
     return len(programs.json("imgcalc ls")) == before
 
@@ -67,10 +66,9 @@ def the_same_find_does_no_new_work(programs: Programs) -> Any:
 
 def the_interrupted_find_goes_on(programs: Programs) -> Any:
     before = done(programs, "stopped")
-    is_same = finds_its_build(programs, STOPPED, "stopped")
-    keeps_results = before <= done(programs, "stopped")
-    if not is_measured_here(programs):
-        find(programs, STOPPED)
+    builds = len(programs.json("imgcalc ls"))
+    find(programs, "imgcalc build data/specs/stopped.toml")
+    is_same, keeps_results = len(programs.json("imgcalc ls")) == builds, before <= done(programs, "stopped")
     status = ask(programs, "imgcalc status stopped", "state", "missing", "quarantined")
     return len(before), keeps_results, is_same, status, confirmation(programs, build="stopped")["images"]
 

@@ -58,7 +58,7 @@ def a_new_deploy_after_gc_gives_the_same_answers(programs: Programs) -> Any:
 def pools_with_an_image_or_a_file_give_the_same_pods(programs: Programs) -> Any:
     """The fixture's `kubectl` only notes what it is given."""
     programs.environment["PATH"] = f"{programs.root}/pools:{programs.environment['PATH']}"
-    with programs.serving("imgcalc --data-dir empty serve") as coordinator:
+    with programs.serving("imgcalc --data-dir empty coordinator") as coordinator:
         status = programs.attempt(f"imgcalc scale pools/pools.toml --to {coordinator.address} --dry-run").returncode
     created = map(json.loads, (programs.root / "created").read_text().splitlines())
     containers = [job["spec"]["template"]["spec"]["containers"][0] for job in created if job["kind"] == "Job"]

@@ -43,7 +43,7 @@ def specs_are_accepted(programs: Programs) -> None:
 
 
 def the_pools_file_is_accepted(programs: Programs) -> None:
-    with programs.serving("imgcalc --data-dir data-pools serve"):
+    with programs.serving("imgcalc --data-dir data-pools coordinator"):
         programs.run("imgcalc --data-dir data-pools scale pools.toml --dry-run")
 
 

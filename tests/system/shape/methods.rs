@@ -19,14 +19,17 @@ fn planner() -> PathBuf {
     root().join("coordinator/planning/src")
 }
 
+/// Whether a path within a crate's source is that of tests or of their helpers.
+pub fn is_test(path: &Path) -> bool {
+    let names = ["tests", "testing", "examples", "simulation"];
+    path.with_extension("")
+        .iter()
+        .any(|part| names.iter().any(|name| part == *name))
+}
+
 /// The code of a file without its tests.
 fn product_code(file: &Path) -> String {
-    let is_test = |part: &std::ffi::OsStr| {
-        ["tests", "tests.rs", "testing.rs", "examples.rs"]
-            .iter()
-            .any(|name| part == *name)
-    };
-    if file.strip_prefix(planner()).unwrap().iter().any(is_test) {
+    if is_test(file.strip_prefix(root()).unwrap()) {
         return String::new();
     }
     code(file)
@@ -54,8 +57,6 @@ fn declared_types(code: &str, prefix: &str) -> BTreeSet<String> {
 /// The ways to name a method, as they stand in code without white space. They are read from the methods' own source.
 struct MethodNames {
     types: BTreeSet<String>,
-    /// Of `Build`.
-    fields: BTreeSet<String>,
     /// Paths, stages, and the functions that methods add to builds, findings and plans.
     phrases: BTreeSet<String>,
 }
@@ -72,15 +73,20 @@ impl MethodNames {
         let own_types = declared_types(&own_code, "pub ");
         let types = &own_types - &declared_types(&other_code, "");
 
-        let build = code(&planner().join("build.rs"));
-        let fields = build
-            .lines()
-            .filter(|line| line.ends_with(',') && own_types.iter().any(|name| names(line, name)));
-        let fields = fields
-            .filter_map(|line| identifier_after(line, "    pub "))
-            .map(String::from);
-
         let mut phrases = BTreeSet::from(["methods::".to_string()]);
+        let registry = code(&planner().join("registry.rs"));
+        let settings = registry
+            .split("\nsettings! {")
+            .nth(1)
+            .unwrap()
+            .split("\n}")
+            .next()
+            .unwrap();
+        phrases.extend(
+            settings
+                .lines()
+                .filter_map(|line| Some(format!(".{}()", line.trim().split_once(": ")?.0))),
+        );
         for file in own.iter().filter(|file| file.ends_with("mod.rs")) {
             let name = file.parent().unwrap().file_name().unwrap().to_str().unwrap();
             phrases.insert(format!("::{name}::"));
@@ -101,30 +107,17 @@ impl MethodNames {
                 .filter_map(|line| identifier_after(line, " fn "));
             phrases.extend(functions.map(|name| format!("{receiver}.{name}(")));
         }
-        MethodNames {
-            types,
-            fields: fields.collect(),
-            phrases,
-        }
+        MethodNames { types, phrases }
     }
 
     fn found_in(&self, code: &str) -> Vec<&String> {
-        // A task's fields are not the build's.
-        let dense = String::from_iter(code.split_whitespace()).replace("task.", "");
-        let is_read = |field: &&String| {
-            let access = format!(".{field}");
-            let mut uses = dense.split(&access).skip(1);
-            uses.any(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_' || c == '('))
-        };
+        let dense = String::from_iter(code.split_whitespace());
         let types = self
             .types
             .iter()
             .filter(|name| names(&code.replace(&format!("::{name}"), ""), name));
         let phrases = self.phrases.iter().filter(|phrase| dense.contains(*phrase));
-        types
-            .chain(self.fields.iter().filter(is_read))
-            .chain(phrases)
-            .collect()
+        types.chain(phrases).collect()
     }
 }
 
@@ -150,8 +143,8 @@ fn every_way_to_name_a_method_is_found() {
     for code in [
         "use crate::methods::joint;",
         "crate::students::search::plan()",
-        "if build.joint.is_some() {}",
-        "if let Some(search) = &self\n    .search_hyper {}",
+        "if build.joint().is_some() {}",
+        "if let Some(search) = self\n    .search_hyper() {}",
         "build.faster()",
         "plan.findings.chain().links",
         "stage == Stage::Trials",
@@ -162,9 +155,32 @@ fn every_way_to_name_a_method_is_found() {
     assert_eq!(method_names.found_in("tasks.iter().chain(others)"), [""; 0]);
 }
 
+/// The files of the product that name a module, apart from the module's own.
+fn users_of(module: &str, folders: &[&str]) -> BTreeSet<String> {
+    let files = folders
+        .iter()
+        .flat_map(|folder| sources(&root().join(folder), &["rs"]));
+    let others = files.filter(|file| file.with_extension("").iter().all(|part| part != module));
+    let users = others.filter(|file| product_code(file).contains(&format!("{module}::")));
+    users.map(|file| shown(&file)).collect()
+}
+
 #[test]
-fn planners_of_earlier_releases_lie_in_one_folder() {
-    let mut files = sources(&planner(), &["rs"]);
-    files.retain(|file| code(file).contains("mod released"));
-    assert_eq!(files, [planner().join("lib.rs")]);
+fn only_the_stored_answers_use_the_migration() {
+    let users = users_of("migration", &["coordinator"]);
+    assert_eq!(Vec::from_iter(users), ["coordinator/src/ledger/state/answers.rs"]);
+}
+
+#[test]
+fn no_search_uses_a_research_method() {
+    let users = users_of("research", &["coordinator/planning/src", "worker/engine/src"]);
+    let is_allowed = |file: &&String| {
+        ["registry", "spec", "explore"]
+            .iter()
+            .any(|module| file.starts_with(&format!("coordinator/planning/src/{module}")))
+    };
+    assert!(
+        !users.is_empty() && users.iter().all(|file| is_allowed(&file)),
+        "{users:?}"
+    );
 }

@@ -18,7 +18,7 @@ mod native;
 mod net;
 mod optimizer;
 mod package;
-mod proxies;
+pub mod research;
 mod schedule;
 mod shared_net;
 mod steps;
@@ -41,14 +41,12 @@ pub use head::{Examples, FrozenNet, Linear, Rows, features};
 pub use measure::{Clock, Execution, execute_times, pixel_transfer_times, transfer_times};
 pub use native::exit;
 pub use net::{Definition, ScriptCheck, parameters};
-pub use proxies::proxies;
 pub use shared_net::{Judged, SharedNet, TableLearner};
 pub use steps::step_times;
 pub use stream::{OwnStream, finish_stream};
 pub use team::Team;
 pub use train::{
-    Course, Init, Observer, Position, Trained, Wish, fit_head, fit_head_to_labels, supernet, test_mirrors,
-    train,
+    Course, Init, Observer, Position, Trained, Wish, fit_head, fit_head_to_labels, test_mirrors, train,
 };
 pub use transfer::Window;
 pub use weights::{Selected, as_safetensors, representation_of, select_weights, weights_file_of};

@@ -2,14 +2,13 @@
 //! steps.
 
 mod annotated;
-mod course;
+pub(crate) mod course;
 mod frozen;
 mod gate;
 mod health;
 mod mix;
-mod run;
-mod sandwich;
-mod supernet;
+pub(crate) mod run;
+pub(crate) mod sandwich;
 
 use crate::data::Feeds;
 use crate::head::{Examples, Head, Linear, pretrained};
@@ -22,7 +21,6 @@ use imgcalc_shared::task::EpochPoint;
 use imgcalc_shared::training::{Hyper, Net};
 pub(crate) use run::Run;
 use run::checkpoint;
-pub use supernet::supernet;
 
 /// Where the initial weights come from.
 #[derive(Clone, Copy, Debug)]

@@ -14,13 +14,9 @@ use imgcalc_worker::runner::arguments::{
     CacheArgs, CadenceArgs, DevicesArgs, MeasureArgs, RunnerArgs, seconds,
 };
 use imgcalc_worker::{agent, runner, stages, trainer};
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
-
-/// Subcommands of `imgcalc` that this program had in release 87673cb.
-const TOOLS: [&str; 6] = ["data", "nets", "weights", "encode", "decode", "inspect"];
 
 /// Runs the tasks assigned by Image Calculator's coordinators: columns, profiles and trainings.
 #[derive(Debug, Parser)]
@@ -143,7 +139,6 @@ fn main() -> ExitCode {
     logging::init("info");
     let verb = std::env::args_os().nth(1).unwrap_or_default();
     let ended = match verb.to_str() {
-        Some(verb) if TOOLS.contains(&verb) => Err(forward()),
         Some(verb) if trainer::VERBS.contains(&verb) => Err(trainer::exec(VERSION)),
         _ => run(imgcalc_program::arguments::parse()),
     };
@@ -154,14 +149,6 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Becomes `imgcalc` with the same arguments. Returns only if that fails.
-fn forward() -> anyhow::Error {
-    let error = Command::new(trainer::sibling("imgcalc"))
-        .args(std::env::args_os().skip(1))
-        .exec();
-    anyhow::Error::new(error).context("this subcommand needs imgcalc, next to this program or in PATH")
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {

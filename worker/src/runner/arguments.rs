@@ -112,12 +112,7 @@ impl CacheArgs {
 pub struct CadenceArgs {
     /// Write a checkpoint at the end of an epoch if the previous checkpoint is at least this many seconds old; 0 means
     /// after every epoch.
-    #[arg(
-        long,
-        alias = "checkpoint-seconds",
-        value_name = "SECONDS",
-        default_value_t = 10.0
-    )]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
     #[arg(value_parser = seconds, env = "IMGCALC_CHECKPOINT_SECONDS")]
     checkpoint_seconds_min: f64,
     /// Write a checkpoint in the middle of an epoch if the previous checkpoint is at least this many seconds old;

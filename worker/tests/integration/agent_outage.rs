@@ -13,7 +13,7 @@ use std::slice::from_ref;
 fn while_no_coordinator_answers_a_training_continues_and_its_result_is_kept() {
     let world = World::new();
     let mut coordinator = Coordinator::start();
-    let agent = Agent::start(&coordinator, "--checkpoint-seconds 0");
+    let agent = Agent::start(&coordinator, "--checkpoint-seconds-min 0");
     let held = Held::start(&world, &coordinator, &agent);
     coordinator.go_away();
     held.let_go();

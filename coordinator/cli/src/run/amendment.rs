@@ -18,7 +18,6 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::budget::Limit;
 use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_program::note;
-use imgcalc_proto::client::CallError;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::AmendRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;
@@ -162,14 +161,4 @@ pub(crate) async fn raise_job_budget(
     }
     note!("watch it: imgcalc status {id}{}", target.flag());
     how.answer.print_id(id)
-}
-
-/// Explains the answer of coordinators that do not know a method.
-pub(crate) fn too_old(error: CallError) -> anyhow::Error {
-    match &error {
-        CallError::Refused(status) if status.code() == tonic::Code::Unimplemented => anyhow::anyhow!(
-            "the coordinators run an earlier release without this command; upgrade them, or stop one and name its --data-dir"
-        ),
-        _ => error.into(),
-    }
 }

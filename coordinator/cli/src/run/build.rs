@@ -85,7 +85,7 @@ pub(crate) async fn to_end(
         .spec
         .resolve(&surroundings)?
         .on_workers(workers.max(file.spec.workers.count).into());
-    if build.tournament.is_some() && class_has_gpu(&own) {
+    if build.tournament().is_some() && class_has_gpu(&own) {
         build = build.on_nodes(Node {
             gpus: workers.min(block_in_place(super::gpus::count)),
             billed_workers: 1,
@@ -96,7 +96,7 @@ pub(crate) async fn to_end(
         confirm.hardware.clone_from(&hardware);
     }
     if let Some(recorded) = &recorded {
-        recorded.limit_rules(&mut build);
+        recorded.adapt(&mut build);
     }
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = &records
@@ -120,18 +120,14 @@ pub(crate) async fn to_end(
         );
     }
     anyhow::ensure!(
-        build.hardware == hardware || build.search_nets.is_none(),
+        build.hardware == hardware || build.search_nets().is_none(),
         "search.nets: the nets must be measured on {}, but this machine is {hardware}; use `imgcalc submit` with workers \
          of that class",
         build.hardware
     );
 
     anyhow::ensure!(
-        build.hardware == hardware
-            || build
-                .design
-                .as_ref()
-                .is_none_or(|design| design.factors.is_empty()),
+        build.hardware == hardware || build.design().is_none_or(|design| design.factors.is_empty()),
         "method = \"design\": the learned formats must be measured on {}, but this machine is {hardware}; use `imgcalc submit` \
          with workers of that class",
         build.hardware
@@ -252,11 +248,11 @@ fn check_cores(build: &Build) -> anyhow::Result<()> {
 }
 
 fn advise(build: &Build, dataset: &DatasetFacts) {
-    if let Some(setup) = &build.model {
+    if let Some(setup) = build.model() {
         note!("its model: {}", imgcalc_program::printable(setup.described()));
     }
     let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure)
-        .filter(|_| build.model.is_none());
+        .filter(|_| build.model().is_none());
     let forecast = build
         .confirm
         .iter()
@@ -282,7 +278,7 @@ fn note_named_formats(view: &BuildView) {
 
 fn warn_of_flat_times(view: &BuildView) {
     // A tournament times the batch that will be served.
-    if class_has_gpu(&view.build.hardware) && view.build.tournament.is_none() {
+    if class_has_gpu(&view.build.hardware) && view.build.tournament().is_none() {
         let execute = view.plan().findings.execute;
         let times = execute
             .values()

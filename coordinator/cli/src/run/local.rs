@@ -66,8 +66,8 @@ impl LocalCoordinator {
         let view = self.peer.view(id.clone()).await?;
         refuse_newer_tasks(&view)?;
         // On such a GPU, a worker would run and time a model on the CPU, and a package in libtorch.
-        let uses_runtime = view.build.model.is_some()
-            || view.build.tournament.is_some() && class_has_gpu(view.build.class());
+        let uses_runtime = view.build.model().is_some()
+            || view.build.tournament().is_some() && class_has_gpu(view.build.class());
         let env = uses_runtime.then(gpus::leave_out_bad).flatten();
         self.peer.set_builds_aside(Some(id.clone())).await?;
         let mut pool = self.pool(workers, threads, env.into_iter().collect())?;

@@ -82,9 +82,8 @@ impl AnswerArgs {
         let report = report::save(view, &plan, &answer, self.report, target)?;
         let may_lack_results = changed.is_some() || !plan.cut_stages.is_empty();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &plan, &answer), String::new()));
-        let value = crate::show::aliases::added(value);
         let short = short(view, &plan, &answer, &["SOURCE".into()], target);
-        if view.build.model.is_some() {
+        if view.build.model().is_some() {
             self.output.print(&value, |_| short)?;
             note!("report: {}", report.display());
             ensure!(
@@ -146,8 +145,8 @@ fn note_spending(view: &BuildView, plan: &Plan) {
 fn fruitless(build: &Build, answer: &Answer) -> Option<&'static str> {
     let nets = answer.nets.as_ref().and_then(|nets| nets.best);
     let trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
-    match (&build.search_nets, &build.search_hyper) {
-        _ if build.joint.is_some() => None,
+    match (build.search_nets(), build.search_hyper()) {
+        _ if build.joint().is_some() => None,
         (Some(_), _) if nets.is_none() => Some("nets"),
         (_, Some(_)) if trial.is_none() => Some("hyper-parameters"),
         _ => None,
@@ -239,7 +238,7 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
         note!("{LEARNED_NOTHING}");
     }
     // A joint search answers one budget, and trains its winner again after the search over nets.
-    let is_joint = view.build.joint.is_some();
+    let is_joint = view.build.joint().is_some();
     if !is_joint && let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
         note!(
             "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best}{}",
@@ -328,7 +327,7 @@ pub(crate) fn print_confirmation(
     let used = answer.confirmation.as_ref().map(|found| found.used().task);
     let net = used
         .or(answer.best_so_far.as_ref().map(|best| best.task))
-        .filter(|_| after.build.tournament.is_some());
+        .filter(|_| after.build.tournament().is_some());
     // A base that this machine cannot open says nothing about its objects.
     if let Some(trained) =
         net.and_then(|task| imgcalc_planning::plan::Results::trained(&after.results, &task))

@@ -63,7 +63,7 @@ fn commands(
     let id = &view.id;
     let flag = target.flag();
     let mut all = vec![("package it", format!("imgcalc deploy {id}{flag}"))];
-    let model = view.build.model.as_ref().map(|setup| &setup.model);
+    let model = view.build.model().map(|setup| &setup.model);
     if let Some(own) = model.and_then(|model| found.for_drop_in(model).ok()) {
         let less = if own == best { "" } else { "  # it gains less" };
         all.push((

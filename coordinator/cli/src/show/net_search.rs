@@ -18,8 +18,8 @@ pub(crate) fn text(build: &Build, plan: &Plan) -> String {
         return super::tournament::text(standings);
     }
     let Some(facts) = plan.findings.nets() else {
-        return match (&build.search_nets, plan.complete) {
-            _ if build.joint.is_some() => String::new(),
+        return match (build.search_nets(), plan.complete) {
+            _ if build.joint().is_some() => String::new(),
             (Some(search), false) => {
                 let what = match search.format {
                     Some(_) => "the profile",
@@ -31,7 +31,7 @@ pub(crate) fn text(build: &Build, plan: &Plan) -> String {
         };
     };
     let mut summary = vec![("nets", words(facts)), ("", progress(facts, plan))];
-    if build.joint.is_some() {
+    if build.joint().is_some() {
         summary.push((
             "",
             "times and their limit are from the first timing; the spec's own net is not listed".into(),

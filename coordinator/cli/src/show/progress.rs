@@ -5,31 +5,13 @@ use imgcalc_client::names::unnamed;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::RunningAttempt;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Plan, Planned, Stage};
+use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_program::printable;
 use imgcalc_shared::attempt::Reads;
-use imgcalc_shared::task::Task;
 
 /// Progress of the stages in one line.
 pub(crate) fn stage_words(plan: &Plan) -> String {
-    let converting = plan
-        .tasks
-        .iter()
-        .filter(|planned| matches!(planned.task, Task::Convert(_)));
-    let is_of_table =
-        |planned: &Planned| matches!(&planned.task, Task::Convert(task) if task.step.is_of_table());
-    if plan.tasks.iter().any(is_of_table) {
-        return format!("parts of a table {}/{}", plan.counts().0, plan.tasks.len());
-    }
-    let own = own_stage_words(plan, plan.tasks.len() - converting.clone().count());
-    match converting.filter(|planned| !planned.has_ended()).count() {
-        0 => own,
-        left => format!("{own}, parts left to convert: {left}"),
-    }
-}
-
-/// `tasks` is the number of the build's tasks without those of conversions.
-fn own_stage_words(plan: &Plan, tasks: usize) -> String {
+    let tasks = plan.tasks.len();
     let (profiled, profiles) = plan.progress(Stage::Profile);
     if profiled < profiles {
         return format!("profiling {profiled}/{profiles}");

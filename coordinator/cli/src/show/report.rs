@@ -46,7 +46,7 @@ pub(crate) fn write_page(path: &Path, html: &str) -> anyhow::Result<()> {
 pub(crate) fn write(view: &BuildView, plan: &Plan, answer: &Answer, path: &Path) -> anyhow::Result<()> {
     crate::run::privacy::keep_like_dataset(&view.build.base, &view.build.dataset_name);
     write_page(path, &imgcalc_web::report(view, plan, answer))?;
-    if view.build.model.is_none() || !path.is_file() || local_files::is_stdout(path) {
+    if view.build.model().is_none() || !path.is_file() || local_files::is_stdout(path) {
         return Ok(());
     }
     // The report says so if the base cannot be read.

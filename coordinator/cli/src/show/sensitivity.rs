@@ -2,7 +2,7 @@
 
 use crate::show::output;
 use imgcalc_client::table::sensitivity;
-use imgcalc_planning::methods::sensitivity::SensitivityFacts;
+use imgcalc_planning::research::sensitivity::SensitivityFacts;
 
 /// Effects, means and interactions as tables, then the recommended space for the next spec.
 pub(crate) fn text(facts: &SensitivityFacts) -> String {
@@ -28,8 +28,8 @@ pub(crate) fn text(facts: &SensitivityFacts) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::methods::sensitivity::Design;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::research::sensitivity::Design;
+    use imgcalc_planning::testing;
 
     #[test]
     fn an_analysis_is_shown_in_tables_and_ends_with_a_space() {

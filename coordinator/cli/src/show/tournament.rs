@@ -3,7 +3,7 @@
 use super::{lead, output};
 use imgcalc_client::table::tournament::{self, ABOUT_ENTRANTS};
 use imgcalc_planning::build::BuildId;
-use imgcalc_planning::methods::tournament::findings::Standings;
+use imgcalc_planning::confirm::standings::Standings;
 
 /// The entrants, and the winner's chain.
 pub(crate) fn text(standings: &Standings) -> String {

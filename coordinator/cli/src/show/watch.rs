@@ -126,7 +126,7 @@ impl Watch {
         }
         self.warnings = now;
         let best = plan.findings.best_so_far.as_ref();
-        if let Some(best) = best.filter(|_| self.bars.is_none())
+        if let Some(best) = best.filter(|_| self.bars.is_none() && plan.findings.confirmation.is_none())
             && self.best.replace((best.net.clone(), best.size)) != self.best
         {
             note!("{}", best_in_a_line(best));
@@ -227,18 +227,18 @@ impl Watch {
                 let count = match planned.stage {
                     Stage::Trials => trial_count(plan),
                     Stage::Design => "for the design".into(),
-                    Stage::Baseline if view.build.design.is_some() => "a baseline".into(),
+                    Stage::Baseline if view.build.design().is_some() => "a baseline".into(),
                     Stage::Confirm if view.build.faster().is_some() => "for the search".into(),
                     Stage::Confirm => "for the confirmation".into(),
                     Stage::Nets => net_search::stage_words(plan).unwrap_or_default(),
+                    Stage::Final => "for the package".into(),
                     Stage::Profile
                     | Stage::Embedding
                     | Stage::Columns
                     | Stage::Chain
                     | Stage::Compared
                     | Stage::Baseline
-                    | Stage::Job
-                    | Stage::Final => format!("{chain}/{} of the chain", plan.chain_expected()),
+                    | Stage::Job => format!("{chain}/{} of the chain", plan.chain_expected()),
                 };
                 let what = match net_search::of_task(plan, planned.id) {
                     Some((at, candidate)) => format!("train net {at}, {}", candidate.words()),

@@ -65,7 +65,7 @@ fn submit(folder: &Path) {
     // With a byte order mark and CRLF line endings, as some editors save it.
     let spec = format!("\u{feff}{}", SPEC.replace('\n', "\r\n"));
     std::fs::write(folder.join("spec.toml"), spec).unwrap();
-    let mut serve = imgcalc(folder, &["serve", "--listen", "127.0.0.1:0"])
+    let mut serve = imgcalc(folder, &["coordinator", "--listen", "127.0.0.1:0"])
         .spawn()
         .unwrap();
     let submitted = (0..1200).any(|_| {

@@ -41,7 +41,7 @@ pub(super) fn convert_budget(build: &mut Build, rates: Rates) -> anyhow::Result<
         };
         match spending.grant_to(build, limit, 0) {
             Ok(grant) => build.budget = Some(grant),
-            Err(why) if build.joint.is_some() => anyhow::bail!(why),
+            Err(why) if build.joint().is_some() => anyhow::bail!(why),
             // Other builds plan the same work with any budget.
             Err(_) => build.budget = None,
         }
@@ -67,7 +67,7 @@ impl Estimate {
         rates: Rates,
     ) -> anyhow::Result<Option<Estimate>> {
         let recorded = earlier
-            .filter(|(_, view)| (view.build.dataset, &view.build.model) == (build.dataset, &build.model))
+            .filter(|(_, view)| (view.build.dataset, view.build.model()) == (build.dataset, build.model()))
             .map(|(plan, view)| Prices::of(&view.build, plan, &view.results, &BTreeMap::new()))
             .filter(|prices| prices.are_measured(build));
         let (prices, origin) = match (recorded, model_seconds) {
@@ -111,7 +111,7 @@ impl Estimate {
         let whole = self.forecast.total_seconds();
         if let Some(limit) = build
             .limit()
-            .filter(|_| whole > self.seconds && build.joint.is_none())
+            .filter(|_| whole > self.seconds && build.joint().is_none())
         {
             facts.push((
                 "",

@@ -6,9 +6,9 @@ use imgcalc_planning::methods::chain::Strategy;
 use imgcalc_planning::methods::design::{Design, DesignFacts};
 use imgcalc_planning::methods::embedding::EmbeddingFacts;
 use imgcalc_planning::methods::model::ModelSetup;
-use imgcalc_planning::methods::sensitivity::{Sensitivity, levels_in_words};
+use imgcalc_planning::methods::nets::settings::{NetAlgorithm, NetSearch};
 use imgcalc_planning::plan::Scaling;
-use imgcalc_planning::search::{NetAlgorithm, NetSearch};
+use imgcalc_planning::research::sensitivity::{Sensitivity, levels_in_words};
 use imgcalc_planning::spec::{Method, Spec};
 use imgcalc_planning::spec::{StartSpec, TrainingSpec};
 use imgcalc_shared::task::Start;
@@ -34,7 +34,7 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
         Start::Scratch => "scratch",
         Start::Weights(_) | Start::File(_) | Start::State(_) => "the given weights",
     };
-    let further = if build.design.is_some() {
+    let further = if build.design().is_some() {
         "from the shared net"
     } else {
         "per link"
@@ -116,11 +116,11 @@ pub(super) fn design(design: &Design, facts: &DesignFacts, shared: f64) -> Strin
 
 /// How formats are chosen by embedding instead of sampling.
 pub(super) fn embedding(build: &Build, facts: &EmbeddingFacts) -> String {
-    let verified = match &build.embedding {
+    let verified = match build.embedding() {
         Some(search) if search.verify => "and trained",
         _ => "but not trained",
     };
-    let sampled = match &build.embedding {
+    let sampled = match build.embedding() {
         Some(search) if search.with_chain => format!(" ({} sampled by the chain)", build.buckets_sampled),
         _ => String::new(),
     };
@@ -221,7 +221,7 @@ pub(super) fn input(build: &Build, spec: &TrainingSpec, is_pretrained: bool) -> 
         Representation::Gated { .. } => "coefficients, with a channel for each selected frequency",
     };
     let why = match (spec.input, &spec.start) {
-        _ if build.design.is_some() => "as in every design".to_string(),
+        _ if build.design().is_some() => "as in every design".to_string(),
         (Some(_), _) => "as set in training.input".to_string(),
         (None, StartSpec::Weights(name)) => format!("because the weights {name:?} were trained that way"),
         (None, _) if is_pretrained => "because the script is pretrained on pictures".to_string(),
@@ -278,8 +278,8 @@ pub(super) fn preset(spec: &Spec) -> Option<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::plan::testing;
     use imgcalc_planning::spec::{InputSpec, TrainingPreset};
+    use imgcalc_planning::testing;
     use imgcalc_shared::training::Normalisation;
 
     #[test]

@@ -332,7 +332,7 @@ pub(super) fn about_images(groups: Option<usize>, looks: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
 
     #[test]
     fn a_scaled_reference_is_named_in_the_first_sentence_and_the_source_gets_no_costs() {

@@ -213,7 +213,7 @@ mod tests {
     use super::*;
     use imgcalc_planning::build::Build;
     use imgcalc_planning::methods::chain::Strategy;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
     use imgcalc_shared::task::{Outcome, Start, Task};
 
     #[test]

@@ -3,8 +3,8 @@
 use super::headline::{basis, described};
 use super::{Summary, confirmed, recipe, tournament};
 use crate::units::{self, grouped, percent};
+use imgcalc_planning::confirm::joint::{JointFindings, SearchKind};
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
-use imgcalc_planning::methods::joint::findings::{JointFindings, SearchKind};
 use imgcalc_shared::task::{Files, Storage};
 
 pub(super) fn lead(found: &Confirmation, joint: &JointFindings) -> Summary {

@@ -25,7 +25,7 @@ decode_image cannot read AVIF, even where a table made the files keep their old 
 pub fn changes(build: &Build, storage: Storage, out: &str, name: &str, is_shards: bool) -> String {
     match storage {
         Storage::Format(_) => {
-            let is_enlarged = build.model.is_some() && storage.input().area_share(build.size) < 1.0;
+            let is_enlarged = build.model().is_some() && storage.input().area_share(build.size) < 1.0;
             // A conversion names the format after the build.
             joined([
                 Some(loader(build, [out, name, &build.name])),
@@ -78,7 +78,7 @@ fn joined(parts: [Option<String>; 2]) -> String {
 fn loader(build: &Build, arguments: [&str; 3]) -> String {
     let [out, name, format] = arguments.map(literal);
     let start = format!("  loader = imgcalc.Loader({out}, {name},\n      format={format}, batch_size=256");
-    let Some(setup) = &build.model else {
+    let Some(setup) = build.model() else {
         return format!("To train on the format, replace your DataLoader:\n{start})");
     };
     let model = &setup.model;
@@ -96,7 +96,7 @@ fn loader(build: &Build, arguments: [&str; 3]) -> String {
 
 fn resizing(build: &Build, encoding: Encoding) -> Option<String> {
     let is_scaled = encoding.divisor > 1;
-    let (why, Size { height, width }) = match build.model.as_ref().map(|setup| &setup.model) {
+    let (why, Size { height, width }) = match build.model().map(|setup| &setup.model) {
         Some(model) => {
             let crops_again = model.resize.frame.steps(model.size, model.size).scaled != model.size;
             (model.files_store_input() && (crops_again || is_scaled))
@@ -108,7 +108,7 @@ fn resizing(build: &Build, encoding: Encoding) -> Option<String> {
         ))?,
     };
     // A model gets enlarged files. A trained net has seen images that were shrunk with the filter of its files.
-    let filter = if build.model.is_some() {
+    let filter = if build.model().is_some() {
         "BICUBIC"
     } else if encoding.is_sharp {
         "LANCZOS"
@@ -225,7 +225,8 @@ pub(super) fn keeps_files(found: &Confirmation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::methods::model::ModelSetup;
+    use imgcalc_planning::testing;
     use serde_json::json;
 
     fn for_model(resize: &str, whole_files: bool) -> Build {
@@ -235,10 +236,7 @@ mod tests {
             "resize": resize, "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5, "whole_files": whole_files,
         });
         let setup = json!({"model": model, "names": [], "width": 2, "assumed": [], "outputs": [], "block": 8, "first_tested": 4});
-        Build {
-            model: serde_json::from_value(setup).unwrap(),
-            ..build
-        }
+        build.with(serde_json::from_value::<ModelSetup>(setup).unwrap())
     }
 
     #[test]

@@ -99,8 +99,8 @@ fn reasons(recipes: &Recipes) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_planning::plan::testing;
-    use imgcalc_planning::search::NetAlgorithm;
+    use imgcalc_planning::methods::nets::settings::NetAlgorithm;
+    use imgcalc_planning::testing;
     use imgcalc_shared::task::{Outcome, Task};
 
     #[test]

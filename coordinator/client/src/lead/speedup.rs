@@ -142,12 +142,11 @@ pub fn about_unpacked_baseline(answer: &Answer) -> Option<String> {
 mod tests {
     use super::*;
     use imgcalc_planning::build::{Amendment, Build};
+    use imgcalc_planning::confirm::joint::JointFindings;
     use imgcalc_planning::confirm::result::Winner;
-    use imgcalc_planning::methods::joint::findings::JointFindings;
-    use imgcalc_planning::plan::testing;
-    use imgcalc_planning::search::NetAlgorithm;
+    use imgcalc_planning::methods::nets::settings::NetAlgorithm;
+    use imgcalc_planning::testing;
     use imgcalc_shared::profile::InferenceTime;
-    use imgcalc_shared::release::Release;
     use imgcalc_shared::task::{Outcome, Task};
 
     /// A found net is more accurate than the spec's, and takes twice as long. Any finalist saves nine tenths of a net's time. Reading takes
@@ -257,8 +256,9 @@ mod tests {
             let mut build = confirmed(build);
             let id = build.id();
             let request = build.confirm.clone();
-            build.limit_rules(Release::V0_4.ledger_format());
-            assert!(build.id() == id && build.release() <= Release::V0_4);
+            build.width.as_mut().unwrap().rules = None;
+            build.confirm.as_mut().unwrap().terms.as_mut().unwrap().rules = None;
+            assert_eq!(build.id(), id);
             let lead = Summary::of(&answer(&build)).unwrap();
             assert!(
                 lead.gain.is_empty() && lead.warnings[0].contains(fault(wrong)),

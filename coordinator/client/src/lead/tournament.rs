@@ -3,8 +3,8 @@
 use super::Summary;
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
+use imgcalc_planning::confirm::standings::{EarlyEnd, Link, Standings, UnlabelledUse};
 use imgcalc_planning::explore::BestSoFar;
-use imgcalc_planning::methods::tournament::findings::{EarlyEnd, Link, Standings, UnlabelledUse};
 
 /// A lead over guessing from this size on is within chance only on very few images.
 const WIDE_LEAD: f64 = 0.2;
@@ -177,7 +177,7 @@ fn add_chain(lead: &mut Summary, found: &Confirmation, standings: &Standings) {
     let used = found.used();
     let link_of = |contender: &Contender| standings.chain.iter().find(|link| link.task == contender.task);
     let Some(link) = link_of(used) else {
-        lead.warnings.push("The budget did not pay for smaller formats, so this one is larger than it needs to be. A larger --budget continues.".into());
+        lead.warnings.push("Smaller formats were not tried, so this one may be larger than it needs to be. They are tried once a sixth of --budget pays for that.".into());
         return;
     };
     let is_within = |link: &Link| link.loss <= standings.lose;

@@ -86,7 +86,7 @@ fn ratio(times: Option<f64>) -> String {
 mod tests {
     use super::*;
     use imgcalc_planning::explore::Query;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
     use std::collections::BTreeSet;
 
     #[test]

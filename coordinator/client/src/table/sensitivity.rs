@@ -2,7 +2,7 @@
 
 use super::{Table, number, percent};
 use crate::units::{self, NONE};
-use imgcalc_planning::methods::sensitivity::{Effect, Estimate, SensitivityFacts};
+use imgcalc_planning::research::sensitivity::{Effect, Estimate, SensitivityFacts};
 
 /// For each primitive, how its best and its worst level differ.
 pub fn effects(facts: &SensitivityFacts) -> Table {

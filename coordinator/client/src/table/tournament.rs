@@ -2,7 +2,7 @@
 
 use super::Table;
 use crate::units::{self, grouped, percent};
-use imgcalc_planning::methods::tournament::findings::{Link, Standing, Standings};
+use imgcalc_planning::confirm::standings::{Link, Standing, Standings};
 
 /// A row for each entrant, with its validation accuracies. Those that `imgcalc deploy --net` takes have a number.
 pub fn entrants(standings: &Standings) -> Table {

@@ -3,12 +3,11 @@
 use super::{Build, is_class};
 use crate::confirm::Confirm;
 use crate::limit::{CutScope, Cutoff, Grant, other_unit};
-use crate::search::{Budget, PARALLEL_MAX};
+use crate::search::Budget;
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::check_shape;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{ConvertStep, Files, Input, Storage, TaskId};
 use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
@@ -23,6 +22,7 @@ pub(crate) const ONLY_MAP: &str = "a detector is always measured by its mAP";
 /// A request that goes beyond the spec of a build.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+#[expect(clippy::large_enum_variant, reason = "a build has few")]
 pub enum Amendment {
     /// Trains more formats from a bucket, whether or not it was sampled.
     Refine {
@@ -97,7 +97,8 @@ pub enum Amendment {
 impl Build {
     /// Returns why this build cannot accept an amendment, or `None` if it can.
     pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
-        if let Some(why) = self.method().requests().unfit(self, amendment) {
+        let is_of_table = self.without_answer().filter(|_| !amendment.is_obsolete());
+        if let Some(why) = is_of_table.or_else(|| self.method().requests().unfit(self, amendment)) {
             return Some(why);
         }
         match amendment {
@@ -118,18 +119,12 @@ impl Build {
             Amendment::Refine { formats: Some(0), .. } => {
                 Some("a refinement needs at least one format".into())
             }
-            Amendment::Refine { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => None,
+            Amendment::Refine { .. }
+            | Amendment::Convert { .. }
+            | Amendment::Withdraw { .. }
+            | Amendment::Columns { .. } => None,
             Amendment::Hardware { class, .. } => {
                 (!is_class(class)).then(|| format!("{class:?} is not a hardware class"))
-            }
-            Amendment::Withdraw { conversion, .. } => {
-                let exists = matches!(self.amendments.get(*conversion), Some(Amendment::Convert { .. }));
-                (!exists).then(|| {
-                    format!(
-                        "amendment {conversion} of build {} is not a conversion",
-                        self.id()
-                    )
-                })
             }
             Amendment::Repeat { nets, .. } if nets.len() > REPEATS_MAX => Some(format!(
                 "{} nets are requested, but at most {REPEATS_MAX} are allowed",
@@ -150,25 +145,7 @@ impl Build {
                 .check_confirmation(request)
                 .err()
                 .map(|error| error.to_string()),
-            Amendment::Budget(more) => match (&self.search_hyper, &self.search_nets) {
-                (None, None) => Some(format!("build {} has no search", self.id())),
-                (None, Some(search)) => search.unfit(more),
-                (Some(search), _) => search.search.budget.unfit(more),
-            },
-            Amendment::Slots { .. } if self.search_hyper.is_none() => Some(format!(
-                "build {} has no search over hyper-parameters, so there is no number of trials to raise",
-                self.id()
-            )),
-            Amendment::Slots { slots, .. } => {
-                let now = self.search_slots().map_or(0, |slots| slots.now());
-                let fits = (now..=PARALLEL_MAX.into()).contains(&usize::from(*slots));
-                (!fits).then(|| {
-                    format!(
-                        "{slots} trials at once: must be from {now}, the current number, to {PARALLEL_MAX}; to run fewer, \
-                         give the search fewer workers"
-                    )
-                })
-            }
+            Amendment::Budget(_) | Amendment::Slots { .. } => self.unfit_for_followers(amendment),
         }
     }
 
@@ -231,17 +208,10 @@ impl Build {
         let asked = self.confirm.as_ref().filter(|own| !own.is_implied)?;
         let latest = self.confirmation()?;
         let limits = |own: &Confirm| (own.lose, own.goal, own.measure, own.protect.clone(), own.recall);
-        // Only the finalists of the latest confirmation can be deployed, so formats that the user has named stay. A build that
-        // earlier releases can read does no new work for the same limits, as they promised.
-        let keeps_finalists = !latest.formats.is_empty() || self.release() < Release::V0_4;
-        let stays = keeps_finalists && limits(latest) == limits(asked);
+        // Only the finalists of the latest confirmation can be deployed, so formats that the user has named stay.
+        let stays = !latest.formats.is_empty() && limits(latest) == limits(asked);
         let wanted = if stays { latest } else { asked }.renewed(fresh.confirm.as_ref()?);
         (!wanted.is_same_look(latest)).then_some(wanted)
-    }
-
-    /// Whether its confirmations and final trainings wait for a [recipe](crate::confirm::recipe).
-    pub fn compares_recipes(&self) -> bool {
-        self.search_rules() >= Release::V0_3 && (self.search_nets.is_some() || self.search_hyper.is_some())
     }
 
     /// The number of different confirmations that were requested. One that is repeated after a refinement may have other finalists,
@@ -324,23 +294,17 @@ impl Build {
 }
 
 impl Amendment {
-    /// The first release that can read it.
-    pub fn release(&self) -> Release {
-        use Release::{A55b8344, Af1066c7, E82cca72, V0_3};
-        match self {
-            Amendment::Refine { .. } | Amendment::Budget(_) | Amendment::Slots { .. } => Af1066c7,
-            Amendment::Confirm(request) => request.release(),
-            Amendment::Grant(_) | Amendment::Cutoff(_) => Release::V0_5,
-            Amendment::Columns { format, .. } => E82cca72.max(Input::Format(*format).release()),
-            Amendment::Deploy { format, train, .. } => E82cca72
-                .when(train.is_some())
-                .max(Input::Format(*format).release()),
-            Amendment::Hardware { class, .. } if super::classes::has_stamp(class) => Release::V0_5,
-            Amendment::Hardware { .. } => Release::V0_4,
-            Amendment::Convert { step, .. } if step.is_of_table() => Release::V0_4,
-            Amendment::Repeat { .. } | Amendment::Convert { run: None, .. } => A55b8344,
-            Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. } => V0_3,
-        }
+    /// Whether only stored builds have it.
+    pub fn is_obsolete(&self) -> bool {
+        matches!(self, Amendment::Convert { .. } | Amendment::Withdraw { .. })
+    }
+
+    /// Whether it only asks for nets or columns that follow from the build's answer, and leaves that as it is.
+    pub fn only_delivers(&self) -> bool {
+        matches!(
+            self,
+            Amendment::Deploy { .. } | Amendment::Repeat { .. } | Amendment::Columns { .. }
+        )
     }
 
     /// Whether it asks for work that the build's budget pays for: searching and confirming.

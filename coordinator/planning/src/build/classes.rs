@@ -32,7 +32,7 @@ pub fn plain_class(class: &str) -> &str {
         .map_or(class, |(plain, _)| plain)
 }
 
-pub(super) fn has_stamp(class: &str) -> bool {
+fn has_stamp(class: &str) -> bool {
     plain_class(class) != class
 }
 

@@ -5,13 +5,8 @@
 
 use super::{Build, BuildId, is_served, profile_batch};
 use crate::confirm::Confirm;
-use crate::methods::design::Design;
-use crate::methods::model::ModelSetup;
-use crate::methods::students::Faster;
-use crate::methods::tournament::settings::Tournament;
 use crate::versions::BuildVersions;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::model::Model;
 use imgcalc_shared::profile::class_has_gpu;
 
 /// Where the user wants a spec to be timed.
@@ -27,9 +22,9 @@ impl Build {
     /// The id of this build. Before version 0.5.0, every id depended on the first machine.
     pub fn id(&self) -> BuildId {
         let identity = if self.width.is_some_and(|width| width.has_portable_id) {
-            self.settings().on_any_machine()
+            self.identity().on_any_machine()
         } else {
-            self.settings()
+            self.identity()
         };
         let digest = Digest::of_value(&("imgcalc-build", 1, &identity)).to_string();
         BuildId(format!("{}-{}", self.name, &digest[..8]))
@@ -93,12 +88,7 @@ impl Build {
             hardware: stored.hardware.clone(),
             threads: stored.threads,
             width: stored.width,
-            // It keeps its planner, and the nets that it began with.
-            tournament: if self.settings().tournament == stored.settings().tournament {
-                stored.tournament.clone()
-            } else {
-                self.tournament.clone()
-            },
+            settings: self.settings.continuing(&stored.settings),
             ..self.clone()
         }
     }
@@ -117,7 +107,7 @@ impl Build {
     }
 
     /// The build without all that has never been part of an id.
-    fn settings(&self) -> Build {
+    fn identity(&self) -> Build {
         let asked = self.confirm.clone().filter(|confirm| !confirm.is_implied);
         Build {
             base: String::new(),
@@ -129,27 +119,7 @@ impl Build {
                 terms: None,
                 ..confirm
             }),
-            design: self.design.clone().map(|design| Design {
-                has_strong_rivals: false,
-                has_avif: false,
-                ..design
-            }),
-            model: self.model.clone().map(|setup| ModelSetup {
-                model: Model {
-                    via_input: false,
-                    ..setup.model.like_formats()
-                },
-                unread: Vec::new(),
-                title: None,
-                must_answer: false,
-                faster: setup.faster.map(|faster| Faster {
-                    model_seconds: 0.0,
-                    is_measured: false,
-                    ..faster
-                }),
-                ..setup
-            }),
-            tournament: self.tournament.as_ref().and_then(Tournament::identity),
+            settings: self.settings.identity(),
             budget: None,
             amendments: Vec::new(),
             versions: BuildVersions::default(),
@@ -164,7 +134,6 @@ mod tests {
     use super::*;
     use crate::spec::testing::surroundings;
     use crate::spec::{Spec, Surroundings};
-    use imgcalc_shared::release::Release;
 
     const GPU: &str = "gpu-x-40sm-cpu-a-t1";
     const WIDE: &str = "workers = { count = 4, threads = 8 }";
@@ -203,7 +172,7 @@ mod tests {
     #[test]
     fn a_released_build_keeps_its_id_and_threads_on_any_machine() {
         let mut narrow = submitted("cpu-a-t1", "", &[]);
-        narrow.limit_rules(Release::V0_4.ledger_format());
+        narrow.width.as_mut().unwrap().has_portable_id = false;
         assert_eq!(narrow.id(), resolved("cpu-a-t1", "").id());
         let moved = submitted("cpu-b-t8", WIDE, &[&narrow]);
         assert_eq!((moved.id(), moved.threads), (narrow.id(), 1));

@@ -1,6 +1,6 @@
 //! How a build spreads over its pool of workers.
 
-use imgcalc_shared::release::Release;
+use crate::versions::Rules;
 use serde::{Deserialize, Serialize};
 
 use super::Build;
@@ -15,9 +15,9 @@ pub struct Width {
     pub workers: u16,
     /// Whether the spec states the number of the chain's segments.
     pub keeps_segments: bool,
-    /// See [`Build::search_rules`]. `None` in builds of versions 0.3.0 and 0.4.0.
+    /// `None` in builds of versions 0.3.0 and 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rules: Option<Release>,
+    pub rules: Option<Rules>,
     /// Whether the build's id is the same on all machines: see [`Build::identify_among`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_portable_id: bool,
@@ -35,6 +35,11 @@ impl Build {
             width.workers = workers.clamp(1, Width::WORKERS_MAX) as u16;
         }
         self
+    }
+
+    /// Whether its profile reads ordinary files from packs. A build that began without goes on so, or its times would choose other formats.
+    pub(crate) fn packs_files(&self) -> bool {
+        self.width.and_then(|width| width.rules) == Some(Rules::V0_5)
     }
 
     /// The number of workers that it is planned for.

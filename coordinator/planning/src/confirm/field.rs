@@ -20,10 +20,6 @@ const WEBP_QUALITIES: [u8; 8] = [0, 10, 20, 35, 50, 75, 85, 95];
 const JPEG_QUALITIES: [u8; 6] = [10, 25, 50, 75, 85, 95];
 /// About the bytes of an AVIF file that say nothing about its picture.
 const AVIF_HEADER_BYTES: f64 = 270.0;
-/// Maximum number of formats from the front.
-const FRONT_MAX: usize = 24;
-/// Number of formats beyond the front. The estimates may be wrong about them, since the chain trains dense formats least.
-const BEYOND: usize = 3;
 
 /// A set of candidates: bit i stands for the one at place i.
 pub type Set = u128;
@@ -167,34 +163,6 @@ impl Field {
         let below = candidates.iter().map(below).collect();
         Field { candidates, below }
     }
-
-    /// A ladder of formats or files on which each is estimated to be more accurate than the cheaper ones. They come with their
-    /// estimates, if there are any; otherwise more bytes are taken to be better. Those more than `slack` below the best are left out.
-    pub fn ladder(mut formats: Vec<(Candidate, Option<f64>)>, ranking: Ranking, slack: f64) -> Field {
-        formats.sort_by(|a, b| ranking.order(&a.0, &b.0));
-        let best = formats
-            .iter()
-            .filter_map(|(_, estimate)| *estimate)
-            .fold(0.0, f64::max);
-        let (mut front, mut reached, mut after) = (Vec::new(), f64::NEG_INFINITY, 0);
-        for (at, (candidate, estimate)) in formats.iter().enumerate() {
-            let value = estimate.unwrap_or(candidate.bytes);
-            if value > reached && estimate.is_none_or(|estimate| estimate >= best - slack) {
-                front.push(*candidate);
-                (reached, after) = (value, at + 1);
-            }
-        }
-        let is_safer = |one: &Candidate| {
-            front
-                .last()
-                .is_some_and(|top| one.area >= top.area && one.bytes >= top.bytes)
-        };
-        let beyond = formats[after..].iter().map(|(candidate, _)| *candidate);
-        let beyond: Vec<Candidate> = beyond.filter(is_safer).collect();
-        let candidates = [evenly(&front, FRONT_MAX), evenly(&beyond, BEYOND)].concat();
-        let below = (0..candidates.len()).map(|at| (2 << at) - 1).collect();
-        Field { candidates, below }
-    }
 }
 
 impl Candidate {
@@ -222,10 +190,4 @@ fn codec(candidate: &Candidate) -> Option<Codec> {
         Storage::Files(Files::Encoded(encoding)) => Some(encoding.codec),
         Storage::Files(_) | Storage::Format(_) => None,
     }
-}
-
-/// At most `count` evenly spaced candidates, ending with the last.
-fn evenly(all: &[Candidate], count: usize) -> Vec<Candidate> {
-    let count = count.min(all.len());
-    (1..=count).map(|nth| all[nth * all.len() / count - 1]).collect()
 }

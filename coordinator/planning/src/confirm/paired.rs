@@ -15,9 +15,9 @@
 use super::groups::{Clustering, firsts, only};
 use super::mean::Losses;
 use super::{Confirm, binomial};
+use crate::detours::PlanStep;
 use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::detection::GUESSED_MAP;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::Answers;
 use imgcalc_shared::training::Measure;
 
@@ -136,7 +136,7 @@ impl Score {
 
 impl Confirm {
     pub fn paired(&self, own: &[&Answers], reference: &[&Answers], groups: &[u32]) -> Paired {
-        if self.release() < Release::A55b8344 {
+        if !self.detours.keeps(PlanStep::StrongRivals) {
             return Paired::uncorrected(own, reference, self.measure, self.images.total());
         }
         let of = |own: &[&Answers], reference: &[&Answers], images: u32, groups: &[u32]| {

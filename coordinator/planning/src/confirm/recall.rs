@@ -4,17 +4,17 @@
 //! the commonest, pooled, and for each one that the user names. A candidate must pass all these tests and that of its overall loss, so
 //! they need no correction for their number (an intersection-union test).
 
-mod screening;
+pub(crate) mod screening;
 
+use crate::detours::PlanStep;
 use std::collections::{BTreeMap, BTreeSet};
 
 use imgcalc_shared::dataset::DIVIDED_GROUP;
-use imgcalc_shared::model::{Answer, Kind};
+use imgcalc_shared::model::{Answer, Kind, Model};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Clustering, firsts};
 use super::{Confirm, binomial};
-use crate::methods::model::ModelSetup;
 
 /// The default recall, and the least to which a large `lose` lowers it.
 const RECALL: f64 = 0.8;
@@ -109,14 +109,25 @@ pub(crate) struct ClassRule {
     /// Whether it belongs to a confirmation from before version 0.5.0.
     pub(crate) is_released: bool,
     /// By number, also those without images.
-    classes: Vec<Pool>,
+    pub(crate) classes: Vec<Pool>,
     proofs: Vec<Pool>,
-    rare: Pool,
+    pub(crate) rare: Pool,
     /// See [`imgcalc_shared::model::Model::detected`].
-    detected: Vec<u16>,
+    pub(crate) detected: Vec<u16>,
     /// That of each image, or none.
     groups: Vec<u32>,
     groups_count_once: bool,
+}
+
+/// What the rule needs to know about a model.
+pub trait Classes {
+    fn model(&self) -> &Model;
+    /// The highest of the classes of [`Model::classes_in`], as far as they are known.
+    fn last_class(&self) -> u16;
+    /// The name under which a class is reported.
+    fn counted_class(&self, class: u16) -> String;
+    /// See [`Model::is_yes_or_no`].
+    fn is_yes_or_no(&self) -> bool;
 }
 
 /// The classes that a user has named, their recall, and that of the others.
@@ -129,12 +140,12 @@ pub(crate) struct Recalls<'a> {
 
 /// Classes whose recall is measured together.
 #[derive(Clone)]
-struct Pool {
-    scope: Scope,
-    recall: f64,
+pub(crate) struct Pool {
+    pub(crate) scope: Scope,
+    pub(crate) recall: f64,
     classes: BTreeSet<u16>,
     /// The images that have any of them, in order, each with the number that it has.
-    images: Vec<(usize, u32)>,
+    pub(crate) images: Vec<(usize, u32)>,
 }
 
 impl Confirm {
@@ -145,7 +156,7 @@ impl Confirm {
 
     /// Whether [`super::guard`] tests a model's candidates, and students are calibrated.
     pub fn proves_repairs(&self) -> bool {
-        self.release() >= imgcalc_shared::release::Release::V0_5
+        self.detours.keeps(PlanStep::Guard)
     }
 
     /// The recall of the classes that the user has named.
@@ -216,7 +227,7 @@ impl Recall {
         self.lost > (1.0 - self.recall) * f64::from(self.images)
     }
 
-    pub(super) fn is_kept(&self) -> bool {
+    pub(crate) fn is_kept(&self) -> bool {
         self.holds || self.lost.round() == 0.0
     }
 }
@@ -260,7 +271,7 @@ impl Pool {
 impl ClassRule {
     /// `had` lists the classes that the model gives to each image. `None` if the rule does not apply.
     pub(crate) fn new(
-        setup: &ModelSetup,
+        setup: &impl Classes,
         request: &Confirm,
         had: &[&[u16]],
         groups: &[u32],
@@ -271,7 +282,7 @@ impl ClassRule {
     }
 
     pub(crate) fn with(
-        setup: &ModelSetup,
+        setup: &impl Classes,
         request: &Recalls,
         had: &[&[u16]],
         groups: &[u32],
@@ -304,7 +315,7 @@ impl ClassRule {
         classes.iter_mut().for_each(|own| own.images.dedup());
 
         // Detectors and taggers say nothing about an ordinary image, so all that they find is of interest.
-        let has_background = match setup.model.answer() {
+        let has_background = match setup.model().answer() {
             Answer::Class | Answer::Regions => true,
             Answer::Labels => setup.is_yes_or_no(),
             Answer::Objects | Answer::Text | Answer::Neighbour | Answer::Numbers => false,
@@ -331,8 +342,8 @@ impl ClassRule {
             .filter(|pool| is_released || !pool.images.is_empty());
         let mean = classes.iter().map(|own| own.images.len()).sum::<usize>() as f64 / counted.count() as f64;
         let is_rare = |own: &&Pool| own.images.len() as f64 <= RARE * mean && own.recall >= usual;
-        let mut detected = setup.model.detected.clone();
-        if setup.model.kind == Kind::Torchvision && detected.is_empty() && count(&0) == 0 {
+        let mut detected = setup.model().detected.clone();
+        if setup.model().kind == Kind::Torchvision && detected.is_empty() && count(&0) == 0 {
             // Its class 0 is the background.
             detected.extend(1..=last);
         }
@@ -441,7 +452,7 @@ impl ClassRule {
     }
 
     /// `endangered` are the classes for which these losses are rejected.
-    pub(super) fn check(&self, losses: &[Loss], z: f64, endangered: &BTreeSet<u16>) -> ClassCheck {
+    pub(crate) fn check(&self, losses: &[Loss], z: f64, endangered: &BTreeSet<u16>) -> ClassCheck {
         let lost = by_class(losses);
         let share = |class: &u16| {
             lost.get(class)
@@ -459,7 +470,7 @@ impl ClassRule {
         }
     }
 
-    fn measured(&self, pool: &Pool, losses: &[Loss], z: f64) -> Recall {
+    pub(crate) fn measured(&self, pool: &Pool, losses: &[Loss], z: f64) -> Recall {
         let mut each = vec![0.0; pool.images.len()];
         for loss in losses.iter().filter(|loss| pool.classes.contains(&loss.class)) {
             if let Ok(at) = pool.images.binary_search_by_key(&loss.image, |(image, _)| *image) {
@@ -499,7 +510,7 @@ impl ClassRule {
     }
 }
 
-pub(super) fn by_class(losses: &[Loss]) -> BTreeMap<u16, f64> {
+pub(crate) fn by_class(losses: &[Loss]) -> BTreeMap<u16, f64> {
     let mut sums = BTreeMap::new();
     for loss in losses {
         *sums.entry(loss.class).or_default() += loss.share;

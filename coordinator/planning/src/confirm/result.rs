@@ -3,17 +3,17 @@
 
 use super::curve::EqualAccuracy;
 use super::gain::{SpeedupParts, WrongReference};
+use super::model::ModelFindings;
 use super::paired::Score;
 use super::recall::ClassCheck;
 use super::recipe::Recipes;
 use super::search::Tried;
 use super::{Confirm, Goal};
-use crate::methods::joint::findings::JointFindings;
-use crate::methods::model::ModelFindings;
+use crate::confirm::joint::JointFindings;
+use crate::detours::PlanStep;
 use crate::performance::measured;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Answers, ImageBytes, NetRuntime, Storage, TaskId};
 use imgcalc_shared::training::Measure;
@@ -394,7 +394,7 @@ impl Contender {
         let holding = finalists.iter().filter(|one| one.is_usable());
         // Later finalists cost less by the profile, and only clearly different times overrule that.
         let cheapest = holding.reduce(|best, one| {
-            if best.is_cheaper_than(one, request.goal, request.release() >= Release::A55b8344) {
+            if best.is_cheaper_than(one, request.goal, request.detours.keeps(PlanStep::StrongRivals)) {
                 best
             } else {
                 one
@@ -494,7 +494,11 @@ impl Winner {
         let mut best = (Winner::Reference, reference);
         for (winner, one) in [(Winner::Rival, rival), (Winner::Format, Some(format))] {
             if let Some(one) = one.filter(|one| one.is_usable()).filter(|one| {
-                one.is_cheaper_than(best.1, request.goal, request.release() >= Release::A55b8344)
+                one.is_cheaper_than(
+                    best.1,
+                    request.goal,
+                    request.detours.keeps(PlanStep::StrongRivals),
+                )
             }) {
                 best = (winner, one);
             }

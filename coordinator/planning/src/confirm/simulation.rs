@@ -75,6 +75,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         cores: 1,
         link_gbit: 1.0,
         is_implied: false,
+        detours: Default::default(),
         hardware: String::new(),
         avif: None,
         groups: None,

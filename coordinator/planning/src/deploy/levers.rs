@@ -10,6 +10,7 @@ use crate::confirm::gain::median_ratio;
 use crate::confirm::levers::Check;
 use crate::confirm::paired::Score;
 use crate::confirm::result::Confirmation;
+use crate::plan::Plan;
 use crate::plan::Results;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::package::Precision;
@@ -117,6 +118,7 @@ impl LossLimit {
     pub fn new(
         build: &Build,
         results: &impl Results,
+        plan: &Plan,
         confirmation: Option<&Confirmation>,
         manifest: &Manifest,
         lose: Option<f64>,
@@ -124,7 +126,7 @@ impl LossLimit {
     ) -> LossLimit {
         match confirmation.zip(build.confirmation()) {
             Some((found, request)) => LossLimit {
-                jpeg: confirmed_answers(build, results, found.reference.task),
+                jpeg: confirmed_answers(build, results, plan, found.reference.task),
                 covers_reference: !found.is_within_time() || !has_levers && lose.is_some(),
                 images: request.images,
                 validation: request.search_images,

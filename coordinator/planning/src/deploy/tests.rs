@@ -4,10 +4,12 @@ use crate::build::{Amendment, Build};
 use crate::confirm::Goal;
 use crate::deploy::{Request, as_deployed, best_within, finalist_within};
 use crate::explore::Query;
-use crate::plan::testing::{self, after_a_minute, confirmation, outcome};
+use crate::methods::nets::settings::NetAlgorithm;
+use crate::methods::nets::settings::NetSearch;
 use crate::plan::{Ended, Plan, Readiness, Stage, plan};
-use crate::search::{Algorithm, Budget, NetAlgorithm};
+use crate::search::{Algorithm, Budget};
 use crate::spec::testing::{parse, surroundings};
+use crate::testing::{self, after_a_minute, confirmation, outcome};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::task::{Answers, Bits, Outcome, Start, Storage, Task, TaskId, TrainTask};
 use std::collections::BTreeMap;
@@ -17,11 +19,33 @@ type Gains = [f64; 2];
 
 fn searching(build: Build) -> Build {
     Build {
-        search_nets: testing::over_nets(NetAlgorithm::Random {}).search_nets,
-        search_hyper: testing::searching(Algorithm::Random {}, None).search_hyper,
         confirm: Some(confirmation(&build)),
         ..build
     }
+    .with(
+        testing::over_nets(NetAlgorithm::Random {})
+            .search_nets()
+            .cloned()
+            .unwrap(),
+    )
+    .with(
+        testing::searching(Algorithm::Random {}, None)
+            .search_hyper()
+            .cloned()
+            .unwrap(),
+    )
+    .with(
+        testing::over_nets(NetAlgorithm::Random {})
+            .search_nets()
+            .cloned()
+            .unwrap(),
+    )
+    .with(
+        testing::searching(Algorithm::Random {}, None)
+            .search_hyper()
+            .cloned()
+            .unwrap(),
+    )
 }
 
 /// Runs a build to its end. The spec's net takes 1000 µs and all others 100 µs, and every finalist holds.
@@ -120,12 +144,12 @@ fn what_is_better_than_the_spec_is_confirmed_timed_and_deployed() {
             first_keep: None,
         };
         let packaged = request
-            .confirmed(&results, found, Storage::Format(recipes.format))
+            .confirmed(&results, &ended, found, Storage::Format(recipes.format))
             .unwrap();
         assert_eq!((&packaged.net, packaged.task), (&used.net, recipes.used.task));
         let other_files = Storage::Files("jpeg-13".parse().unwrap());
         for (storage, net) in [(found.reference.name, &build.net), (other_files, &used.net)] {
-            let packaged = request.confirmed(&results, found, storage).unwrap();
+            let packaged = request.confirmed(&results, &ended, found, storage).unwrap();
             assert_eq!([&packaged.net, &training(&ended, packaged.task).net], [net; 2]);
         }
         assert_eq!(finalist_within(found, within(1e6)), found.format.name.format());
@@ -144,7 +168,7 @@ fn what_is_better_than_the_spec_is_confirmed_timed_and_deployed() {
 #[test]
 fn a_less_accurate_net_is_used_if_that_of_the_spec_is_too_slow() {
     let mut build = testing::over_nets(NetAlgorithm::Random {});
-    build.search_nets.as_mut().unwrap().time = Some(TimeBudget::Micros(500.0));
+    build.settings.get_mut::<NetSearch>().unwrap().time = Some(TimeBudget::Micros(500.0));
     let recipes = finish(&build, [-0.1, 0.0], &mut BTreeMap::new())
         .findings
         .recipes
@@ -174,10 +198,10 @@ fn only_the_recipe_of_the_spec_continues_a_shared_net() {
 #[test]
 fn a_larger_budget_confirms_again_except_in_a_build_of_an_earlier_release() {
     for width in [testing::build().width, None] {
-        let mut build = searching(Build {
+        let mut build = crate::migration::as_released(searching(Build {
             width,
             ..testing::build()
-        });
+        }));
         let mut results = BTreeMap::new();
         finish(&build, [0.1; 2], &mut results);
         assert!(build.amend(&Amendment::Budget(Budget {
@@ -222,7 +246,7 @@ fn a_search_with_enough_unseen_images_is_confirmed_and_keeps_its_id() {
 
 #[test]
 fn every_method_recommends_formats_and_reaches_a_confirmation_and_a_deployment() {
-    let sensitivity = testing::sensitivity(crate::methods::sensitivity::Design::Factorial, 20);
+    let sensitivity = testing::sensitivity(crate::research::sensitivity::Design::Factorial, 20);
     for mut build in [
         testing::build(),
         testing::embedding(true),

@@ -1,23 +1,23 @@
 //! Builds an answer from the findings so far. It is the released view of what all methods have found.
 
-use super::{Answer, Baseline, BucketFacts, Candidate, ChainLink};
+use super::{Answer, Baseline, BucketFacts, Candidate, ChainLink, Query};
 use crate::build::Build;
 use crate::findings::Findings;
 use crate::methods::chain::findings::TrainedLink;
 use crate::methods::design::DesignFacts;
-use crate::performance::{bucket_maxima, measured};
+use crate::performance::{Prediction, bucket_maxima, measured};
+use crate::plan::Plan;
 use crate::time_budget::References;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::{AccessProfile, InferenceTime};
-use imgcalc_shared::task::{BatchTiming, Files, Input, Trained};
+use imgcalc_shared::task::{Files, Input, Trained};
 use std::collections::BTreeMap;
 
-/// The batch size for trainings: the largest one whose time per image is at most 2 % above the minimum. An
-/// even larger one would mean fewer training steps per epoch without using the hardware better.
-pub fn best_batch(rows: &[BatchTiming]) -> Option<u32> {
-    let least = rows.iter().map(|row| row.step.median_us).min_by(f64::total_cmp)?;
-    let good = rows.iter().filter(|row| row.step.median_us <= 1.02 * least);
-    good.map(|row| row.batch).max()
+impl Plan {
+    /// The answer based on the results so far.
+    pub fn answer(&self, build: &Build) -> Answer {
+        self.findings.answer(build, &self.feasible)
+    }
 }
 
 impl Findings {
@@ -32,36 +32,21 @@ impl Findings {
 
     /// The answer based on these findings. `feasible` are the formats of the build's space, densest first.
     pub fn answer(&self, build: &Build, feasible: &[Format]) -> Answer {
-        let any = self
-            .chain()
-            .links
-            .iter()
-            .map(|link| &link.trained)
-            .chain(&self.pixels);
-        let any = any.chain(self.files_trained.values()).next();
+        let any = self.first_training();
         let own_scores = BTreeMap::from_iter(self.design().into_iter().flat_map(DesignFacts::scores));
-        let has_strong_rivals = build
-            .design
-            .as_ref()
-            .is_some_and(|design| design.has_strong_rivals);
+        let has_strong_rivals = build.design().is_some_and(|design| design.has_strong_rivals);
         let ranks = BTreeMap::from_iter(self.design().into_iter().flat_map(DesignFacts::accuracies));
         let scores = if has_strong_rivals { &own_scores } else { &ranks };
         let guessing = any.map(|trained| trained.guessing);
         let guessing = guessing.or_else(|| Some(self.design()?.scored.first()?.scores.guessing));
-        let images = any.and_then(|trained| trained.effective_images);
-        let images = images.unwrap_or(build.images.validation);
-        let accuracies: Vec<(Format, f64)> = self
-            .chain()
-            .links
-            .iter()
-            .map(|link| (link.link.format, link.trained.accuracy))
-            .collect();
+        let images = self.effective_images(build);
+        let accuracies = self.accuracies();
         let by_format: BTreeMap<Format, f64> = accuracies.iter().copied().collect();
         let top5 = |link: &TrainedLink| Some((link.link.format, link.trained.top5_accuracy?));
         let top5: BTreeMap<Format, f64> = self.chain().links.iter().filter_map(top5).collect();
         let map = |link: &TrainedLink| Some((link.link.format, link.trained.map()?));
         let maps: BTreeMap<Format, _> = self.chain().links.iter().filter_map(map).collect();
-        let model = build.performance_model(&accuracies, images);
+        let predictions = self.predictions(build, feasible);
         let bucket_of: BTreeMap<Format, usize> = self
             .chain()
             .buckets
@@ -84,7 +69,7 @@ impl Findings {
         let candidate = |&format: &Format| {
             let (access, execute) = (self.access.get(&format)?, self.execute.get(&build.shape(format))?);
             let parts = InferenceTime::median(&access.batch, &execute.batch);
-            let predicted = model.as_ref().map(|model| model.predict(format));
+            let predicted = predictions.get(&format).copied();
             let found = by_format.get(&format).map(|&accuracy| measured(accuracy, images));
             let scored = scores.get(&format).map(|&accuracy| measured(accuracy, images));
             let best = found.or(scored).or(predicted);
@@ -155,6 +140,49 @@ impl Findings {
             recipes: self.recipes.clone(),
             missing: self.missing.clone(),
         }
+    }
+
+    /// The most accurate format within a time, by these findings.
+    pub(crate) fn best_within(
+        &self,
+        build: &Build,
+        feasible: &[Format],
+        time_us: Option<f64>,
+    ) -> Option<Format> {
+        let query = Query {
+            time_us,
+            ..Query::default()
+        };
+        Some(self.answer(build, feasible).within(query).first()?.format)
+    }
+
+    /// Empty until a format has been trained.
+    pub(crate) fn predictions(&self, build: &Build, feasible: &[Format]) -> BTreeMap<Format, Prediction> {
+        self.predicted.clone().unwrap_or_else(|| {
+            let model = build.performance_model(&self.accuracies(), self.effective_images(build));
+            let predicted = |&format: &Format| Some((format, model.as_ref()?.predict(format)));
+            feasible.iter().filter_map(predicted).collect()
+        })
+    }
+
+    fn accuracies(&self) -> Vec<(Format, f64)> {
+        let links = self.chain().links.iter();
+        links
+            .map(|link| (link.link.format, link.trained.accuracy))
+            .collect()
+    }
+
+    fn first_training(&self) -> Option<&Trained> {
+        let links = self.chain().links.iter().map(|link| &link.trained);
+        links
+            .chain(&self.pixels)
+            .chain(self.files_trained.values())
+            .next()
+    }
+
+    fn effective_images(&self, build: &Build) -> u32 {
+        let images = self.first_training().and_then(|trained| trained.effective_images);
+        images.unwrap_or(build.images.validation)
     }
 
     fn baselines(&self, build: &Build) -> Vec<Baseline> {
@@ -231,39 +259,5 @@ fn chain_link(link: &TrainedLink, bucket_of: &BTreeMap<Format, usize>) -> ChainL
         bytes_read: link.trained.bytes_read,
         batch_halved_to: link.trained.batch_halved_to,
         curve: link.trained.curve.clone(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use imgcalc_shared::profile::Timing;
-
-    #[test]
-    fn the_largest_batch_that_is_as_fast_as_any_is_chosen() {
-        let rows = |times: &[(u32, f64)]| -> Vec<BatchTiming> {
-            let row = |&(batch, us): &(u32, f64)| BatchTiming {
-                batch,
-                step: Timing {
-                    median_us: us,
-                    p95_us: us,
-                    repeats: 3,
-                    disturbance: 0.0,
-                    watts: None,
-                },
-            };
-            times.iter().map(row).collect()
-        };
-        let falling = rows(&[
-            (16, 9.0),
-            (32, 5.0),
-            (64, 4.05),
-            (128, 4.0),
-            (256, 4.07),
-            (512, 4.2),
-        ]);
-        assert_eq!(best_batch(&falling), Some(256));
-        assert_eq!(best_batch(&rows(&[(16, 1.0), (32, 2.0)])), Some(16));
-        assert_eq!(best_batch(&[]), None);
     }
 }

@@ -89,7 +89,7 @@ impl BytesRead {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::testing;
+    use crate::testing;
     use imgcalc_shared::dataset::{ObjectRef, Subset};
     use imgcalc_shared::digest::Digest;
     use imgcalc_shared::profile::{Access, Timing};

@@ -1,12 +1,11 @@
 //! What must hold for every method. Each brings its own examples.
 
-pub(super) mod recorded;
+pub(crate) mod recorded;
 
-use crate::build::{Build, RULES};
+use crate::build::Build;
 use crate::plan::tests::faster::made_up;
 use crate::plan::tests::virtual_time::Run;
 use crate::plan::{Forecast, Plan};
-use imgcalc_shared::release::Release;
 use std::collections::BTreeSet;
 
 pub(crate) struct Example {
@@ -34,31 +33,21 @@ impl Example {
         run
     }
 
-    fn run(&self) -> Run {
+    pub(crate) fn run(&self) -> Run {
         self.run_within(self.budget)
     }
 }
 
-/// The build with the rules of an earlier release.
-pub(crate) fn as_of(release: Release, mut build: Build) -> Build {
-    if let Some(request) = &mut build.confirm {
-        request.terms.take_if(|_| release < Release::A55b8344);
-        request.terms.iter_mut().for_each(|terms| terms.rules = None);
-    }
-    build.limit_rules(release.ledger_format());
-    build
-}
-
 /// Declares the tests of a method.
 macro_rules! suite {
-    ($name:ident) => {
+    ($layer:ident: $($name:ident),+) => {$(
         mod $name {
             use $crate::methods::tests::{check_budgets, check_whole_run, recorded};
-            use $crate::methods::$name::examples::examples;
+            use $crate::$layer::$name::examples::examples;
 
             #[test]
             fn plans_and_answers_are_as_recorded() {
-                recorded::check(stringify!($name), &examples());
+                recorded::check(concat!(stringify!($layer), "/", stringify!($name)), &examples());
             }
 
             #[test]
@@ -67,15 +56,20 @@ macro_rules! suite {
             }
 
             #[test]
+            fn a_sealed_answer_is_whole_and_can_be_deployed() {
+                examples().iter().for_each($crate::stored::tests::check_sealed);
+            }
+
+            #[test]
             fn any_budget_gives_an_answer_or_a_refusal() {
                 check_budgets(&examples()[0]);
             }
         }
-    };
+    )+};
 }
-pub(super) use suite;
+pub(crate) use suite;
 
-pub(super) fn check_whole_run(example: &Example) {
+pub(crate) fn check_whole_run(example: &Example) {
     let name = example.name;
     let mut run = example.run();
     let mut known = BTreeSet::new();
@@ -94,7 +88,7 @@ pub(super) fn check_whole_run(example: &Example) {
     totals.retain(|(spent, _)| *spent > run.seconds / 3.0);
     assert_eq!(totals.last(), Some(&(run.seconds, run.seconds)), "{name}");
     // The forecasts of earlier releases are only recorded.
-    totals.retain(|_| run.build.search_rules() == RULES);
+    totals.retain(|_| run.build.packs_files());
     // Made-up candidates are so alike that searches end sooner than real ones, so a forecast may be further above the cost than below.
     for (spent, total) in totals {
         assert!(
@@ -106,7 +100,7 @@ pub(super) fn check_whole_run(example: &Example) {
 }
 
 /// [`Run::finish`] checks the spending.
-pub(super) fn check_budgets(example: &Example) {
+pub(crate) fn check_budgets(example: &Example) {
     let mut whole = example.run();
     whole.finish(|_, _| {});
     let within = |share: f64| {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use imgcalc_shared::format::Format;
 
-use crate::methods::chain::levels::{level, log_area};
+use crate::bucket::{level, log_area};
 
 /// The accuracy that each doubling of the factor is assumed to cost, until trainings show otherwise.
 const PER_DOUBLING: f64 = 0.005;

@@ -1,4 +1,4 @@
-//! The columns of a whole dataset, which `imgcalc data columns` asks the workers for, and the tasks of `imgcalc convert`.
+//! The columns of a whole dataset, which `imgcalc data columns` asks the workers for.
 
 use super::draft::Draft;
 use super::{Readiness, Stage};
@@ -11,16 +11,7 @@ const TASKS_MAX: u32 = 256;
 
 pub(crate) fn plan(draft: &mut Draft) {
     let build = draft.build;
-    for (position, amendment) in build.amendments.iter().enumerate() {
-        if let Some(mut task) = amendment.first_task()
-            && build.withdrawal(position).is_none()
-        {
-            // The answer of the build lacks nothing if these fail. The command sees what is left.
-            for index in 0..task.portion.count.get() {
-                task.portion.index = index;
-                draft.want_after(None, Task::Convert(task.clone()), Stage::Columns);
-            }
-        }
+    for amendment in &build.amendments {
         let Amendment::Columns {
             format,
             images,

@@ -18,9 +18,9 @@ use crate::confirm::field::nearly_lossless;
 use crate::confirm::paired::Score;
 use crate::confirm::result::{Avif, beats_guessing};
 use crate::confirm::search::{Searched, Tried};
-use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
+use crate::confirm::{Confirm, FINALISTS_MAX, Goal, Reference};
+use crate::detours::PlanStep;
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     Answers, Codec, ColumnsTask, Encoding, EvaluateTask, Evaluated, Input, Outcome, Storage, Task, TaskId,
 };
@@ -63,6 +63,12 @@ pub(crate) struct Confirming<'d, 'a> {
     pub(crate) unknown: usize,
     pub(crate) ahead: Sides<Work>,
     pub(crate) avif: Avif,
+}
+
+/// Replaces the searches among formats and among ordinary files.
+pub(crate) struct OtherSearches {
+    pub(crate) formats: fn(&mut Confirming) -> Result<Searched, Pending>,
+    pub(crate) files: fn(&mut Confirming) -> Result<Searched, Pending>,
 }
 
 /// Plans the confirmation, if the build has one.
@@ -131,7 +137,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
         self.ahead.formats = self.expected(Side::Formats, formats.as_ref().ok());
         self.ahead.files = self.expected(Side::Files, files.as_ref().ok());
         // With another recipe than the reference's, nearly lossless files are no safe first test, and their failure would end all tests.
-        if self.request.release() >= Release::A55b8344
+        if self.request.detours.keeps(PlanStep::StrongRivals)
             && self.request.trainings > 0
             && !self.has_two_recipes()
             && self.can_pay_for(nearly_lossless(self.draft.build.channels))
@@ -203,7 +209,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
             wait_until(!self.draft.is_learning_formats)?;
             let named = self.named();
             // Their scores say where they belong among the tests of the files.
-            let is_ranked = self.request.release() >= Release::A55b8344 && self.request.trainings > 0;
+            let is_ranked = self.request.detours.keeps(PlanStep::StrongRivals) && self.request.trainings > 0;
             let tried = all(named.iter().filter(|_| is_ranked).map(|&name| self.tried(name)))?;
             return Ok(Searched {
                 tried,
@@ -211,10 +217,10 @@ impl<'d, 'a> Confirming<'d, 'a> {
                 ..Searched::default()
             });
         }
-        if self.request.release() >= Release::A55b8344 {
-            return self.bisect_formats();
+        match self.request.detours.replacement() {
+            Some(OtherSearches { formats, .. }) => formats(self),
+            None => self.bisect_formats(),
         }
-        self.released_formats()
     }
 
     /// Makes the format that the recipe was found on a finalist, unless the user has named them. It follows those that seem at least
@@ -253,10 +259,14 @@ impl<'d, 'a> Confirming<'d, 'a> {
                 ..Searched::default()
             });
         }
-        if let Some(terms) = self.request.terms {
-            return self.bisect_files(terms);
+        match self.request.detours.replacement() {
+            Some(OtherSearches { files, .. }) => files(self),
+            None => self.bisect_files(
+                self.request
+                    .terms
+                    .unwrap_or(Reference::plain(self.draft.build.reference())),
+            ),
         }
-        self.released_rivals()
     }
 
     /// The trainings of a search, and the nets of its finalists.
@@ -308,9 +318,9 @@ impl<'d, 'a> Confirming<'d, 'a> {
         })
     }
 
-    /// Whether the finalists get a found recipe while the reference keeps the spec's. Before version 0.5.0, it got the found one too.
+    /// Whether the finalists get a found recipe while the reference keeps the spec's.
     fn has_two_recipes(&self) -> bool {
-        self.request.release() >= Release::V0_5 && self.draft.found_training().is_some()
+        self.request.detours.keeps(PlanStep::OwnReference) && self.draft.found_training().is_some()
     }
 
     fn keeps_recipe_of_spec(&self, storage: Storage) -> bool {
@@ -326,7 +336,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
         if columns.is_some_and(|columns| columns.is_abandoned()) {
             return Err(missing());
         }
-        let has_strong_rivals = self.request.release() >= Release::A55b8344;
+        let has_strong_rivals = self.request.detours.keeps(PlanStep::StrongRivals);
         let mut parent = None;
         // A method's own net has the spec's layers and settings, so a found recipe is trained in full instead, and so is its reference.
         let mut task = if keeps_recipe_of_spec {
@@ -334,7 +344,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
         } else if let Some(found) = draft.found_training() {
             Task::Train(recipe::on_input(draft.build, found, storage.input()))
         } else {
-            let purpose = Purpose::Confirmation(self.request.release());
+            let purpose = Purpose::Confirmation { has_strong_rivals };
             parent = draft
                 .build
                 .method()
@@ -412,7 +422,7 @@ impl<'d, 'a> Confirming<'d, 'a> {
             dataset: build.dataset,
             images,
             input: storage.input(),
-            confusions: build.facts().release >= Release::V0_6 && net.detector().is_none(),
+            confusions: build.facts().keeps_answer && net.detector().is_none(),
             net,
             weights,
             threads: build.threads,

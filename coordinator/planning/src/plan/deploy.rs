@@ -7,9 +7,7 @@ use super::recipe::{as_whole, on_input};
 use super::{Readiness, Stage};
 use crate::build::Amendment;
 use crate::findings::Deployed;
-use crate::released;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Start, Task, TaskId, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
 
@@ -135,6 +133,9 @@ pub(crate) struct Recipe {
     pub(crate) start: Start,
 }
 
+/// Changes the recipe of a final training.
+pub(crate) struct OtherRecipe(pub(crate) fn(&Draft, Format, &mut Recipe));
+
 /// Uses the recipe that has won. The weights come from its training on this format or, if it is the spec's own, from the search as it
 /// was when this training was requested.
 fn recipe(draft: &mut Draft, format: Format, train_images: u32) -> Recipe {
@@ -157,8 +158,8 @@ fn recipe(draft: &mut Draft, format: Format, train_images: u32) -> Recipe {
             start: trained.map_or(task.start, Start::Weights),
         };
     }
-    if build.search_rules() < Release::V0_3 {
-        released::final_training::use_findings(draft, format, &mut recipe);
+    if let Some(OtherRecipe(adapt)) = build.detours.replacement() {
+        adapt(draft, format, &mut recipe);
     }
     recipe
 }

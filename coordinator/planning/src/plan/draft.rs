@@ -84,6 +84,13 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Begins with the tasks and the findings of a stored answer.
+    pub(crate) fn resume(&mut self, tasks: Vec<Planned>, findings: Findings) {
+        self.index = tasks.iter().map(|planned| planned.id).zip(0..).collect();
+        self.planned = tasks;
+        self.findings = findings;
+    }
+
     /// Adds a task to the plan. Its dependencies follow from the task itself: the columns that it reads and
     /// the training that it starts from.
     pub(crate) fn want(&mut self, task: Task, stage: Stage) -> WantedTask<'a> {
@@ -194,6 +201,16 @@ impl<'a> Draft<'a> {
         } else {
             None
         }
+    }
+
+    /// The training of a format in the chain, if it has a result.
+    pub(crate) fn link_of(&self, format: Format) -> Option<TaskId> {
+        let is_link = |planned: &&Planned| {
+            planned.stage.is_in_rounds()
+                && planned.status == Readiness::Done
+                && matches!(&planned.task, Task::Train(train) if train.input == Input::Format(format))
+        };
+        self.planned.iter().find(is_link).map(|planned| planned.id)
     }
 
     /// The task that makes the columns of a family; added to the plan on first use. It makes the columns for

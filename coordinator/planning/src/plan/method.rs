@@ -14,9 +14,9 @@ use crate::build::{Amendment, Build};
 use crate::confirm::field::Candidate;
 use crate::confirm::{Confirm, Reference};
 use crate::findings::Findings;
+use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::serving::Serving;
 use imgcalc_shared::task::{Input, Scores, Storage, Task, TaskId, TrainTask};
 
@@ -53,8 +53,6 @@ pub(crate) trait Method {
 /// The ways in which the common code treats methods differently.
 #[derive(Clone, Copy)]
 pub(crate) struct MethodFacts {
-    /// The first release that can plan it. [`Build::release`] knows that of the methods that have a field of their own.
-    pub(crate) release: Release,
     pub(crate) subject: Subject,
     /// Whether the spec's net is trained on the files of the baselines.
     pub(crate) has_baselines: bool,
@@ -74,8 +72,14 @@ pub(crate) struct MethodFacts {
     pub(crate) fine_tunes: bool,
     /// The most images of such a training.
     pub(crate) tuning_images: Option<u32>,
+    /// Whether a final training starts from its link of the chain on that format, if there is one.
+    pub(crate) deploys_from_links: bool,
     /// Whether its first training is equal to that of a finalist.
     pub(crate) trains_first_finalist: bool,
+    /// Its own limit on the inference time, with the field of the spec that sets it.
+    pub(crate) time: Option<(&'static str, TimeBudget)>,
+    /// Whether another net than the spec's may meet that limit.
+    pub(crate) changes_net: bool,
     /// A stage in which only the last result of a round leads to new tasks, although [`Stage::decides`].
     pub(crate) stage_in_rounds: Option<Stage>,
     /// What its confirmation loses if the budget cuts that short.
@@ -95,7 +99,6 @@ pub(crate) enum Subject {
 
 impl MethodFacts {
     pub(crate) const USUAL: MethodFacts = MethodFacts {
-        release: Release::Af1066c7,
         subject: Subject::Net,
         has_baselines: true,
         divides_budget: false,
@@ -106,7 +109,10 @@ impl MethodFacts {
         shares_columns: true,
         fine_tunes: false,
         tuning_images: None,
+        deploys_from_links: true,
         trains_first_finalist: true,
+        time: None,
+        changes_net: false,
         stage_in_rounds: None,
         choices: "the choice of finalists among formats and ordinary files",
     };
@@ -119,8 +125,7 @@ pub(crate) type Estimated = (Candidate, Option<f64>);
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose {
     Baseline,
-    /// A confirmation under the rules of this release.
-    Confirmation(Release),
+    Confirmation { has_strong_rivals: bool },
     Deployment,
 }
 
@@ -235,6 +240,22 @@ impl Requests for Usual {}
 impl Build {
     pub(crate) fn facts(&self) -> MethodFacts {
         self.method().facts(self)
+    }
+
+    /// All budgets for inference time, each with its field in the spec.
+    pub fn time_budgets(&self) -> impl Iterator<Item = (&'static str, TimeBudget)> {
+        self.format_time_budgets().chain(self.times_of_followers(true))
+    }
+
+    /// The budgets that some format has to meet with the build's own net.
+    pub fn format_time_budgets(&self) -> impl Iterator<Item = (&'static str, TimeBudget)> {
+        let answer = self.times.iter().map(|&time| ("answer.times", time));
+        answer.chain(self.times_of_followers(false))
+    }
+
+    fn times_of_followers(&self, changes_net: bool) -> impl Iterator<Item = (&'static str, TimeBudget)> {
+        let facts = self.followers().map(|method| method.facts(self));
+        facts.filter_map(move |facts| facts.time.filter(|_| facts.changes_net == changes_net))
     }
 
     /// Its method, and then the searches that follow that.

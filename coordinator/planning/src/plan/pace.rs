@@ -54,7 +54,7 @@ impl Pace {
 mod tests {
     use super::*;
     use crate::plan::plan;
-    use crate::plan::testing::build;
+    use crate::testing::build;
 
     #[test]
     fn a_task_takes_as_long_for_its_cost_as_others_of_its_stage() {

@@ -5,12 +5,10 @@ use super::draft::Draft;
 use super::pending::{Pending, wait_until};
 use super::{Planned, Stage};
 use crate::build::Build;
-use crate::explore::best_batch;
 use crate::findings::Findings;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, by_family};
-use imgcalc_shared::release::Release;
-use imgcalc_shared::task::{AccessTask, ExecuteTask, FilesTask, Outcome, StepsTask, Task};
+use imgcalc_shared::task::{AccessTask, BatchTiming, ExecuteTask, FilesTask, Outcome, StepsTask, Task};
 use imgcalc_shared::training::{InputShape, Net};
 use std::collections::BTreeSet;
 
@@ -107,7 +105,7 @@ fn tasks(build: &Build, feasible: &[Format], class: &str) -> Vec<Task> {
             dataset: build.dataset,
             files,
             batch: build.profiled_batch(),
-            packed: build.search_rules() >= Release::V0_5,
+            packed: build.packs_files(),
             hardware: class.into(),
         })
     });
@@ -238,5 +236,47 @@ pub(crate) fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
         (Outcome::ProfileTraining { rows }, _) => findings.batch = best_batch(rows),
         // The others are not profiles.
         _ => {}
+    }
+}
+
+/// The batch size for trainings: the largest one whose time per image is at most 2 % above the minimum. An
+/// even larger one would mean fewer training steps per epoch without using the hardware better.
+pub fn best_batch(rows: &[BatchTiming]) -> Option<u32> {
+    let least = rows.iter().map(|row| row.step.median_us).min_by(f64::total_cmp)?;
+    let good = rows.iter().filter(|row| row.step.median_us <= 1.02 * least);
+    good.map(|row| row.batch).max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_shared::profile::Timing;
+
+    #[test]
+    fn the_largest_batch_that_is_as_fast_as_any_is_chosen() {
+        let rows = |times: &[(u32, f64)]| -> Vec<BatchTiming> {
+            let row = |&(batch, us): &(u32, f64)| BatchTiming {
+                batch,
+                step: Timing {
+                    median_us: us,
+                    p95_us: us,
+                    repeats: 3,
+                    disturbance: 0.0,
+                    watts: None,
+                },
+            };
+            times.iter().map(row).collect()
+        };
+        let falling = rows(&[
+            (16, 9.0),
+            (32, 5.0),
+            (64, 4.05),
+            (128, 4.0),
+            (256, 4.07),
+            (512, 4.2),
+        ]);
+        assert_eq!(best_batch(&falling), Some(256));
+        assert_eq!(best_batch(&rows(&[(16, 1.0), (32, 2.0)])), Some(16));
+        assert_eq!(best_batch(&[]), None);
     }
 }

@@ -279,7 +279,8 @@ pub(crate) fn guess(build: &Build, task: &Task) -> Outcome {
 mod tests {
     use super::*;
     use crate::bucket::Choice;
-    use crate::plan::{Stage, testing};
+    use crate::plan::Stage;
+    use crate::testing;
     use std::cell::Cell;
 
     #[test]

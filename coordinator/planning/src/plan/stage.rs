@@ -73,6 +73,10 @@ impl Stage {
         self.facts().is_resumed
     }
 
+    pub(super) fn is_in_rounds(self) -> bool {
+        self.facts().position == Position::InRounds
+    }
+
     pub(super) fn facts(self) -> StageFacts {
         let plain = |cut, position, words| StageFacts {
             decides: false,

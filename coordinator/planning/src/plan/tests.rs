@@ -25,11 +25,11 @@ mod training;
 mod trials;
 pub(crate) mod virtual_time;
 
-use super::testing::{build, ended, run};
 use super::{Planned, Readiness, Stage, plan};
 use crate::build::Build;
 use crate::explore::TrainedLink;
 use crate::methods::chain::{Strategy, links_in_sequence};
+use crate::testing::{build, ended, run};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::task::{Input, Start, Task, TrainTask};
 use proptest::prelude::*;

@@ -22,7 +22,8 @@ pub struct Ended {
 }
 
 /// A search up to the latest known result.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(into = "(Vec<Chapter>, bool)", try_from = "(Vec<Chapter>, bool)")]
 pub struct Unfolded {
     /// What is known about its trials.
     pub history: History,
@@ -45,6 +46,36 @@ pub enum Chapter {
     },
     /// A trial failed permanently.
     Failed { trial: TrialId },
+}
+
+impl From<Unfolded> for (Vec<Chapter>, bool) {
+    fn from(unfolded: Unfolded) -> Self {
+        (unfolded.story, unfolded.is_over)
+    }
+}
+
+/// The history then has the scores at the pauses, which explain the decisions. It lacks the other epochs and the times.
+impl TryFrom<(Vec<Chapter>, bool)> for Unfolded {
+    type Error = super::HistoryError;
+
+    fn try_from((story, is_over): (Vec<Chapter>, bool)) -> Result<Unfolded, Self::Error> {
+        let mut history = History::default();
+        for chapter in &story {
+            history.push(&match *chapter {
+                Chapter::Decided(ref decided) => Event::Decided(decided.decision.clone()),
+                Chapter::Paused {
+                    trial,
+                    last: Report { at, score },
+                } => Event::Reported { trial, at, score },
+                Chapter::Failed { trial } => Event::Failed { trial },
+            })?;
+        }
+        Ok(Unfolded {
+            history,
+            story,
+            is_over,
+        })
+    }
 }
 
 impl Chapter {

@@ -11,7 +11,6 @@ const WORKERS_MAX: u16 = 1024;
 const SEGMENTS_MAX: u16 = WORKERS_MAX;
 
 pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
-    super::method::check(spec)?;
     ensure(is_name(&spec.name), "name", &spec.name, NAME_RULE)?;
     ensure(is_name(&spec.dataset), "dataset", &spec.dataset, NAME_RULE)?;
     let allowed = "use a URL like file:///data or s3://bucket/prefix, or a path";
@@ -25,11 +24,11 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
         spec.chain.segments.unwrap_or(1),
         1..=SEGMENTS_MAX,
     )?;
-    crate::methods::design::spec::check(spec)?;
-    crate::methods::embedding::spec::check(spec)?;
-    crate::methods::sensitivity::spec::check(spec)?;
+    crate::spec::design::check(spec)?;
+    crate::spec::embedding::check(spec)?;
+    crate::spec::sensitivity::check(spec)?;
     super::search::check(spec)?;
-    crate::methods::joint::spec::check(spec)?;
+    crate::spec::joint::check(spec)?;
     profile(spec)?;
     if let Some(confirm) = &spec.confirm {
         confirm.check().map_err(|error| error.of("confirm"))?;

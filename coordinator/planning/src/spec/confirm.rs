@@ -2,6 +2,7 @@
 
 use super::{ClassList, DatasetFacts};
 use crate::build::Build;
+use crate::confirm::recall::Classes;
 use crate::confirm::{Confirm, Goal, Reference, USUAL_SIDE};
 use crate::time_budget::number_and_unit;
 use imgcalc_shared::dataset::{Subset, UNLABELLED};
@@ -98,14 +99,14 @@ impl ConfirmSpec {
     ) -> Result<Confirm, FieldError> {
         self.check()?;
         ensure(
-            build.model.is_some() || dataset.source.class_names != [UNLABELLED],
+            build.model().is_some() || dataset.source.class_names != [UNLABELLED],
             "dataset",
             format!("{:?}", build.dataset_name),
             "it has no labels, so no net can be trained on it; import it with labels, or test a model with `imgcalc find --model`",
         )?;
         let most = self.images.unwrap_or(EvaluateTask::IMAGES_MAX);
         let searched_max = self.search_images.unwrap_or(SEARCH_IMAGES_MAX);
-        let [searched, unseen] = if build.model.is_some() {
+        let [searched, unseen] = if build.model().is_some() {
             let is_learned = build.faster().is_some() && dataset.splits.test > 0;
             let validation = if is_learned {
                 0
@@ -127,10 +128,10 @@ impl ConfirmSpec {
             before.unwrap_or_else(|| defaults([searched, unseen], build.scratch.measure, &build.hardware));
         let mut request = self.over(&before)?;
         self.protect(build, &mut request)?;
-        if build.model.is_some() && self.trainings.is_none() && build.confirmation().is_none() {
+        if build.model().is_some() && self.trainings.is_none() && build.confirmation().is_none() {
             request.trainings = MODEL_RUNS;
         }
-        if build.faster().is_some() || build.joint.is_some() && build.confirmation().is_none() {
+        if build.faster().is_some() || build.joint().is_some() && build.confirmation().is_none() {
             request.goal = self.goal.unwrap_or(Goal::Time);
         }
         if self.images.is_some() {
@@ -147,7 +148,7 @@ impl ConfirmSpec {
                 let groups = images.saturating_sub(dataset.source.near_duplicates).max(1);
                 terms.group_size = Some(f64::from(images) / f64::from(groups));
             }
-            request.terms = Some(build.model.as_ref().map_or(terms, |setup| Reference {
+            request.terms = Some(build.model().map_or(terms, |setup| Reference {
                 reference: Files::Source,
                 is_scaled: false,
                 counts_changes: setup.outputs.is_empty()
@@ -169,10 +170,7 @@ impl ConfirmSpec {
 
     /// Sets the classes that are named.
     fn protect(&self, build: &Build, request: &mut Confirm) -> Result<(), FieldError> {
-        let setup = build
-            .model
-            .as_ref()
-            .filter(|setup| setup.model.answer().has_classes());
+        let setup = build.model().filter(|setup| setup.model.answer().has_classes());
         let Some(setup) = setup else {
             let allowed =
                 "only the classes of a model can be protected, and this build has none; leave it out";
@@ -287,7 +285,7 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
         are_frames: false,
         protects_classes: false,
         group_size: None,
-        rules: Some(crate::build::RULES),
+        rules: Some(crate::versions::Rules::V0_5),
         groups_count_once: source.near_duplicates > 0
             && (!source.has_named_groups
                 || source.near_duplicates >= dataset.splits.total() / IMAGES_PER_COPY),
@@ -313,6 +311,7 @@ fn defaults([search_images, images]: [Subset; 2], measure: Measure, hardware: &s
         recall: None,
         terms: None,
         is_implied: false,
+        detours: Default::default(),
     }
 }
 

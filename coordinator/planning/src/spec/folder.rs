@@ -5,11 +5,11 @@ use imgcalc_shared::format::{Format, Quantisation};
 use imgcalc_shared::model::ModelFacts;
 
 use super::testing;
-use crate::methods::model::spec::setup;
 use crate::methods::model::{DEAD_ZONE, ModelSetup};
 use crate::methods::students::Student;
 use crate::methods::students::recipe::FACTOR;
-use crate::methods::students::spec::{FasterFacts, FasterSpec};
+use crate::spec::model::setup;
+use crate::spec::students::{FasterFacts, FasterSpec};
 
 /// A model that takes fewer seconds for an image gets a smaller student, and no frozen net.
 pub const LIGHT_SECONDS: f64 = 0.015;

@@ -1,7 +1,7 @@
 //! `preset = "find"`: the defaults of `imgcalc find`, for every field that a spec leaves out.
 
 use super::{DatasetFacts, Spec, StartSpec, Surroundings};
-use crate::search::JointSearch;
+use crate::methods::joint::settings::JointSearch;
 use imgcalc_shared::dataset::{are_unequal, class_sizes};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::net::ScriptFacts;
@@ -94,7 +94,7 @@ pub fn find(
             JOINT_VALIDATION_MAX,
             format!(
                 "input = \"picture\"\n\n{}",
-                crate::methods::joint::spec::tables(net, joint.time, epochs, dataset)
+                crate::spec::joint::tables(net, joint.time, epochs, dataset)
             ),
         )
     } else {

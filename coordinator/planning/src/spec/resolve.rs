@@ -7,13 +7,14 @@ mod images;
 mod net;
 mod start;
 
-pub use crate::methods::model::spec::match_labels;
+pub use crate::spec::model::match_labels;
 
 use super::{Method, Spec, StartSpec};
-use crate::build::{Build, Width, profile_batch};
+use crate::build::{Build, Settings, Width, profile_batch};
 use crate::methods::chain::Strategy;
 use crate::methods::design::Design;
-use crate::search::{HyperSearch, NetSearch};
+use crate::methods::nets::settings::NetSearch;
+use crate::methods::trials::settings::HyperSearch;
 use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, Truth, UNLABELLED};
 use imgcalc_shared::digest::Digest;
@@ -83,7 +84,7 @@ pub struct Surroundings {
     /// The weights of [`Spec::shelf`] that the base has.
     pub shelf: Vec<WeightsFacts>,
     /// What else a tournament learns from.
-    pub sources: crate::methods::tournament::settings::SourcesToLearn,
+    pub sources: super::tournament::SourcesToLearn,
     /// The model that the spec names, if any.
     pub model: Option<ModelFacts>,
     pub faster: super::FasterFacts,
@@ -197,14 +198,14 @@ impl Spec {
             return Err(FieldError::new("space", value, allowed));
         }
         if design.is_some() {
-            crate::methods::design::spec::check_space(&feasible)?;
+            crate::spec::design::check_space(&feasible)?;
         }
         let training = &self.training;
         let images = self.images(dataset)?;
         let sample = dataset.splits.validation.max(dataset.splits.train);
         let allowed = format!("a batch is taken from one split, and the largest has {sample} images");
         let hardware = self.profile.hardware.as_ref().unwrap_or(&surroundings.hardware);
-        let usual = crate::methods::joint::spec::profile_batch(self, hardware, dataset.size)
+        let usual = crate::spec::joint::profile_batch(self, hardware, dataset.size)
             .unwrap_or(profile_batch(hardware, dataset.size));
         let batch = self.profile.batch.unwrap_or(usual.min(sample));
         ensure(batch <= sample, "profile.batch", batch, allowed)?;
@@ -225,6 +226,16 @@ impl Spec {
         let start = self.start_of(surroundings, &net)?;
         let baselines = self.baselines(surroundings, &scratch.augment)?;
         let sensitivity = self.sensitivity_of(&space, &feasible)?;
+        let strategy = sensitivity
+            .as_ref()
+            .map_or(training.strategy, |_| Strategy::Scratch);
+        let mut settings = Settings::default();
+        settings.put(design);
+        settings.put(self.embedding_search());
+        settings.put(sensitivity);
+        settings.put(self.search_nets_of(&feasible)?);
+        settings.put(self.search_hyper_of(&feasible)?);
+        settings.put(self.search.joint);
         let mut build = Build {
             name: self.name.clone(),
             base: surroundings.base.clone(),
@@ -238,10 +249,7 @@ impl Spec {
             net,
             scratch,
             transfer,
-            strategy: match sensitivity {
-                Some(_) => Strategy::Scratch,
-                None => training.strategy,
-            },
+            strategy,
             compared: training.compare.clone(),
             start,
             segments: self.chain.segments.unwrap_or(1),
@@ -250,15 +258,7 @@ impl Spec {
             formats_per_bucket: self.buckets.formats_per_bucket,
             choice: self.buckets.choice,
             choice_seed: self.buckets.seed,
-            design,
-            model: None,
-            embedding: self.embedding_search(),
-            sensitivity,
-            search_nets: self.search_nets_of(&feasible)?,
-            search_hyper: self.search_hyper_of(&feasible)?,
-            joint: self.search.joint,
-            tournament: None,
-            method: self.method_settings.clone(),
+            settings,
             batch,
             hardware: hardware.clone(),
             baselines,
@@ -276,11 +276,14 @@ impl Spec {
             width: Some(Width {
                 workers: self.workers.count,
                 keeps_segments: self.chain.segments.is_some(),
-                rules: Some(crate::build::RULES),
+                rules: Some(crate::versions::Rules::V0_5),
                 has_portable_id: false,
             }),
+            detours: Default::default(),
         };
-        build.tournament = crate::methods::tournament::settings::resolve(self, &build, surroundings)?;
+        build
+            .settings
+            .put(super::tournament::resolve(self, &build, surroundings)?);
         let confirm = self.confirm.as_ref().map(|spec| spec.resolve(&build, dataset));
         build.confirm = confirm.transpose().map_err(|error| error.of("confirm"))?;
         super::confirm::imply(&mut build, dataset);

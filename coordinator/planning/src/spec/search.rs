@@ -1,11 +1,11 @@
 //! `[search]`: searches over nets and hyper-parameters, each on one format.
 
 use super::Spec;
+use crate::methods::joint::settings::JointSearch;
+use crate::methods::nets::settings::{NetAlgorithm, NetSearch};
 use crate::methods::tournament::settings::Previous;
-use crate::search::{
-    Algorithm, Budget, Epochs, Hours, HyperSearch, JointSearch, NetAlgorithm, NetSearch, NetSpace,
-    PARALLEL_MAX, Parameters, Search,
-};
+use crate::methods::trials::settings::HyperSearch;
+use crate::search::{Algorithm, Budget, Epochs, Hours, NetSpace, PARALLEL_MAX, Parameters, Search};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::Format;

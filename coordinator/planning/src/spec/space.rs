@@ -178,7 +178,13 @@ mod tests {
         let spec = Spec::parse(include_str!("../../../../docs/examples/photos-sensitivity.toml")).unwrap();
         let mut colour = surroundings(128);
         colour.dataset.channels = 3;
-        let formats = spec.resolve(&colour).unwrap().sensitivity.unwrap().formats;
+        let formats = spec
+            .resolve(&colour)
+            .unwrap()
+            .sensitivity()
+            .unwrap()
+            .formats
+            .clone();
         let distinct: std::collections::BTreeSet<String> = formats.iter().map(ToString::to_string).collect();
         assert_eq!(distinct.len(), 1 + 3 + 2 + 3 + 3 + 3);
         for format in [

@@ -1,6 +1,6 @@
 //! Reads the TOML of a spec, and words the parser's errors.
 
-use super::{Spec, SpecError, aliases, check, preset};
+use super::{Spec, SpecError, check, preset};
 use imgcalc_shared::envelope::{shortened, unknown_name};
 use imgcalc_shared::field::FieldError;
 use toml::Value;
@@ -23,20 +23,12 @@ pub(super) fn read(text: &str) -> Result<Spec, SpecError> {
         Some(error) => SpecError::Field(error),
         None => SpecError::Syntax(toml_error(text, &error)),
     };
-    let written = toml::from_str::<Value>(text).map_err(refused)?;
-    let mut value = written.clone();
-    aliases::rename_times(&mut value)?;
-    let qualities = aliases::take_qualities(&mut value)?;
-    let method_settings = super::method::take_settings(&mut value).map_err(refused)?;
+    let mut value = toml::from_str::<Value>(text).map_err(refused)?;
     // Errors from the text show the line, but only reading a value notices a list that is longer than its field allows.
-    if value == written {
-        toml::from_str::<Spec>(text).map_err(refused)?;
-    }
+    toml::from_str::<Spec>(text).map_err(refused)?;
     let overrides = value.as_table_mut().map(preset::overrides).transpose()?;
     let mut spec: Spec = value.try_into().map_err(refused)?;
     spec.overrides = overrides.flatten();
-    spec.profile.earlier_qualities = qualities;
-    spec.method_settings = method_settings;
     Ok(spec)
 }
 
@@ -67,7 +59,7 @@ pub fn toml_error(text: &str, error: &Error) -> String {
         words += "\nthat line has a no-break space or the like; replace it with an ordinary one";
     }
     if unknown_name(error.message()).is_some() {
-        words += "\ncheck the spelling; if the file was written for a newer release, upgrade this program";
+        words += "\ncheck the spelling; if the file was written for a newer release, upgrade this program, and if for an older one, see its change log";
     }
     words
 }

@@ -2,12 +2,13 @@ use super::Agenda;
 use crate::simulation::dice::Dice;
 use imgcalc_planning::build::{Amendment, Build};
 use imgcalc_planning::methods::chain::Strategy;
-use imgcalc_planning::methods::sensitivity::Design;
-use imgcalc_planning::plan::testing::{
+use imgcalc_planning::methods::nets::settings::{NetAlgorithm, NetScore};
+use imgcalc_planning::plan::{Ended, Readiness, plan};
+use imgcalc_planning::research::sensitivity::Design;
+use imgcalc_planning::search::{Algorithm, Budget};
+use imgcalc_planning::testing::{
     after_a_minute, build, embedding, outcome, over_nets, searching, sensitivity,
 };
-use imgcalc_planning::plan::{Ended, Readiness, plan};
-use imgcalc_planning::search::{Algorithm, Budget, NetAlgorithm, NetScore};
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -105,7 +106,7 @@ fn patch(build: &Build, seeds: Range<u64>) {
         );
         // Most results in a search over nets determine what comes next.
         assert!(
-            build.search_nets.is_some() || patched > replanned,
+            build.search_nets().is_some() || patched > replanned,
             "seed {seed}: {patched} patched, {replanned} planned again"
         );
     }

@@ -7,7 +7,7 @@ use crate::leader::{LeaderError, LeaseTerms, Logbook};
 use crate::ledger::{FORMAT, State, Wanted};
 use crate::view::PoolView;
 use imgcalc_cluster::scale::{Census, MachineLife};
-use imgcalc_planning::plan::testing::build;
+use imgcalc_planning::testing::build;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -415,18 +415,4 @@ fn builds_share_idle_workers() {
     world.rent("p", Condition::SettingUp, true);
     world.run(100);
     world.assert_costs(50.0, 1.0);
-}
-
-#[test]
-fn a_ledger_that_cannot_hold_machines_is_never_charged_twice() {
-    let mut world = World::new(
-        vec![pool("p", Some(PRICE))],
-        imgcalc_shared::release::Release::V0_5.ledger_format(),
-    );
-    world.submit();
-    world.rent("p", Condition::Running, true);
-    world.run(100);
-    world.elect();
-    world.run(100);
-    world.assert_costs(world.lived, SCALER_SECONDS as f64 + 1.0);
 }

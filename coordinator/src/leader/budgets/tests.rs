@@ -9,7 +9,7 @@ use crate::view::PoolView;
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::confirm::Confirm;
 use imgcalc_planning::plan::Work;
-use imgcalc_planning::plan::testing::{build, confirmation, outcome};
+use imgcalc_planning::testing::{build, confirmation, outcome};
 use imgcalc_shared::task::{Failure, FailureClass, Task, TaskId};
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -362,13 +362,7 @@ fn a_forbidden_place_fails_a_job_unless_a_worker_that_reaches_it_may_return() {
 }
 
 #[test]
-fn earlier_releases_get_nothing_that_they_cannot_read() {
-    let mut core = Core::new(State::default(), Logbook::new(None), 1, LeaseTerms::default());
-    core.upgrade(imgcalc_shared::release::Release::V0_4.ledger_format());
-    let refusal = core
-        .submit_job(job("/photos", 1, None).into(), None, 0, 0)
-        .unwrap_err();
-    assert!(refusal.to_string().contains("upgrade"), "{refusal}");
+fn earlier_workers_get_nothing_that_they_cannot_read() {
     let mut group = Group::new(None);
     let earlier = WorkerFacts {
         versions: Versions::unstated(),

@@ -4,7 +4,6 @@ use super::{Attempt, State, refused};
 use crate::ledger::Effect;
 use imgcalc_planning::budget::Spending;
 use imgcalc_planning::build::BuildId;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::TaskId;
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +44,7 @@ impl Account {
 
 impl State {
     pub fn keeps_accounts(&self) -> bool {
-        self.format() >= Release::V0_5.ledger_format()
+        self.format() >= 6
     }
 
     /// The account of a build. If an earlier release ran it, it starts with the time of its ended tasks, which that release showed.

@@ -52,6 +52,7 @@ impl State {
             resubmitted_at_ms: None,
             priority,
             account: self.keeps_accounts().then(Account::default),
+            answer: self.keeps_answers().then(Default::default),
         };
         let state = self.builds.entry(id.clone()).or_insert(fresh);
         // Whatever made the build impossible may have changed. If not, the leader refuses it again.
@@ -70,6 +71,9 @@ impl State {
             // The data may have moved: the base is not part of a build's identity.
             stored.base = build.base.clone();
             stored.is_pinned = build.is_pinned;
+        }
+        if is_refused {
+            self.break_seal(&id);
         }
         Effect::Submitted { build: id, known }
     }
@@ -103,6 +107,7 @@ impl State {
             return state.raise_job_budget(id, &amendment, known);
         };
         let draws_on_budget = amendment.draws_on_budget();
+        let breaks_seal = !known && !amendment.only_delivers();
         let may_lift_refusal = match amendment {
             Amendment::Grant(_) => true,
             Amendment::Confirm(_) => build.cutoff_of(CutScope::Everything).is_some(),
@@ -126,6 +131,9 @@ impl State {
         // A paused build stays paused and has more to do when it is resumed.
         if !known && matches!(state.phase, BuildPhase::Ended { .. }) {
             state.phase = BuildPhase::Running;
+        }
+        if breaks_seal {
+            self.break_seal(id);
         }
         if !known && draws_on_budget {
             self.await_answer(id);

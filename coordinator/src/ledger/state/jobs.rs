@@ -103,6 +103,7 @@ impl State {
                 resubmitted_at_ms: None,
                 priority: priority.unwrap_or(0),
                 account: Some(Account::default()),
+                answer: None,
             };
             self.builds.insert(id.clone(), state);
         }

@@ -4,6 +4,7 @@ use super::{State, TaskState, refused};
 use crate::ledger::Effect;
 use imgcalc_planning::any_build::AnyBuild;
 use imgcalc_planning::build::BuildId;
+use imgcalc_planning::plan::Results;
 use imgcalc_planning::versions::Raise;
 use imgcalc_shared::task::TaskId;
 use std::sync::Arc;
@@ -26,11 +27,16 @@ impl State {
             tasks: [(*id, Arc::clone(record))].into(),
             ..empty()
         });
-        tasks.chain([State {
-            builds: self.builds.clone(),
+        // A sealed answer can take megabytes, and the length of an entry is limited.
+        let builds = self.builds.iter().map(move |(id, build)| State {
+            builds: [(id.clone(), build.clone())].into(),
+            ..empty()
+        });
+        let worked = State {
             worked_ms: self.worked_ms.clone(),
             ..empty()
-        }])
+        };
+        tasks.chain([worked]).chain(builds)
     }
 
     pub(super) fn upgrade(&mut self, format: u32) -> Effect {
@@ -54,6 +60,9 @@ impl State {
             return refused(format!("there is no build {build}"));
         }
         for id in tasks {
+            if !self.is_done(id) && !self.is_lost(id) {
+                self.break_seals_on(id);
+            }
             if let Some(record) = self.tasks.get_mut(id).map(Arc::make_mut)
                 && let Some(ended) = record.ended().cloned()
             {

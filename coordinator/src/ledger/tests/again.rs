@@ -2,7 +2,7 @@
 
 use super::{finish, lease, submit};
 use crate::ledger::{BuildPhase, Command, Effect, Ending, State};
-use imgcalc_planning::plan::testing;
+use imgcalc_planning::testing;
 use imgcalc_shared::task::{Failure, FailureClass};
 
 #[test]

@@ -1,10 +1,12 @@
 //! Replay follows what the log records, not the rules of the release that reads it.
 
 use super::{fail, finish, lease, submit};
-use crate::ledger::{BuildPhase, Command, Decision, Effect, Ending, FORMAT, Logged, State};
+use crate::ledger::{BuildPhase, Command, Decision, Effect, Ending, FORMAT, Logged, PREVIOUS_FORMAT, State};
 use imgcalc_planning::build::{Amendment, Build};
-use imgcalc_planning::plan::{Readiness, Results, plan, testing};
-use imgcalc_shared::task::{Failure, FailureClass, Task, TaskId};
+use imgcalc_planning::plan::{Readiness, Results, Stage, plan};
+use imgcalc_planning::stored::StoredAnswer;
+use imgcalc_planning::testing;
+use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task, TaskId};
 
 fn upgraded(build: &Build) -> State {
     let mut state = State::default();
@@ -118,40 +120,84 @@ fn named_formats_stay_when_a_build_is_submitted_again_with_the_same_limits() {
 }
 
 #[test]
-fn commands_of_a_later_format_wait_for_the_upgrade() {
-    let mut state = State::default();
-    let fork = Command::Fork { tokens_after: 9 };
-    assert!(matches!(state.apply(&fork)[..], [Effect::Refused { .. }]));
-    let first = serde_json::to_value(&state).unwrap();
-    let fields: Vec<&String> = first.as_object().unwrap().keys().collect();
-    assert_eq!(
-        fields.len(),
-        6,
-        "an earlier release refuses a snapshot with other fields: {fields:?}"
-    );
+fn an_answer_is_stored_only_once_every_peer_can_read_it() {
+    let (mut state, build) = (State::default(), testing::build());
+    state.apply(&Command::Upgrade {
+        format: PREVIOUS_FORMAT,
+    });
+    state.apply(&submit(&build));
+    let seal = Command::Seal {
+        build: build.id(),
+        answer: StoredAnswer::default(),
+    };
+    assert!(matches!(state.apply(&seal)[..], [Effect::Refused { .. }]));
+    assert_eq!(state.builds()[&build.id()].answer, None);
     state.apply(&Command::Upgrade { format: FORMAT });
-    assert_eq!(state.apply(&fork), [Effect::Changed]);
+    assert_eq!(state.apply(&seal), [Effect::Sealed]);
 }
 
 #[test]
-fn a_confirmation_waits_for_the_upgrade_and_a_plain_build_does_not() {
-    let (mut state, plain) = (State::default(), testing::stored());
-    let request = testing::confirmation(&plain);
-    let amend = Command::Amend {
-        build: plain.id(),
-        amendment: Amendment::Confirm(request.clone()).into(),
-        at_ms: 1,
-    };
-    let confirmed = submit(&Build {
-        confirm: Some(request),
-        ..plain.clone()
+fn only_more_searching_or_other_weights_break_a_seal() {
+    let build = testing::build();
+    let (id, mut sealed) = (build.id(), upgraded(&build));
+    run(&mut sealed, &build);
+    let plan = sealed.plan(&id).unwrap();
+    sealed.apply(&Command::Seal {
+        build: id.clone(),
+        answer: StoredAnswer::of(&build, &plan).unwrap(),
     });
-    let is_refused =
-        |state: &mut State, command: &Command| matches!(state.apply(command)[..], [Effect::Refused { .. }]);
-    assert!(!is_refused(&mut state, &submit(&plain)));
-    assert!(is_refused(&mut state, &amend) && is_refused(&mut state, &confirmed));
-    state.apply(&Command::Upgrade { format: FORMAT });
-    assert!(!is_refused(&mut state, &amend) && !is_refused(&mut state, &confirmed));
+    let is_sealed = |state: &State| state.builds()[&id].answer.as_ref().unwrap().is_sealed();
+    let deploy = Amendment::Deploy {
+        format: plan.feasible[0],
+        test: 0,
+        train: None,
+    };
+    let confirm = Amendment::Confirm(testing::confirmation(&build));
+    for (amendment, stays) in [(deploy, true), (confirm, false)] {
+        let mut state = sealed.clone();
+        state.apply(&Command::Amend {
+            build: id.clone(),
+            amendment: amendment.into(),
+            at_ms: 1,
+        });
+        assert_eq!(
+            (is_sealed(&state), state.plan(&id).unwrap().complete),
+            (stays, false)
+        );
+    }
+
+    let link = plan
+        .tasks
+        .iter()
+        .find(|planned| planned.stage == Stage::Chain)
+        .unwrap();
+    for are_equal in [true, false] {
+        let mut state = sealed.clone();
+        state.apply(&Command::Redo {
+            build: id.clone(),
+            tasks: vec![link.id],
+        });
+        assert!(is_sealed(&state) && !state.plan(&id).unwrap().complete);
+        let [Effect::Leased { task, token }] = state.apply(&lease(&build, &link.task, "w"))[..] else {
+            panic!("the lost training cannot be leased");
+        };
+        let mut trained = sealed.trained(&task).unwrap().clone();
+        trained.weights.key = "repaired".into();
+        if !are_equal {
+            trained.weights.digest = build.dataset;
+        }
+        state.apply(&Command::Complete {
+            task,
+            token,
+            outcome: Outcome::Train(trained).into(),
+            at_ms: 2,
+        });
+        assert_eq!(is_sealed(&state), are_equal);
+        assert_eq!(
+            state.plan(&id).unwrap().answer(&build).chain[0].weights,
+            "repaired"
+        );
+    }
 }
 
 /// Does ready tasks until none is left, and returns their ids in order.

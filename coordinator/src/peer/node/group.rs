@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::leader::{Answer, LeaderError, Reply};
-use crate::ledger::FIRST_FORMAT;
+use crate::ledger::PREVIOUS_FORMAT;
 use crate::peer::admission::{Past, Standing};
 use crate::replica::log::Disk;
 use crate::replica::{Change, Message, PeerId, RaftRole, Roster, Step};
@@ -17,17 +17,6 @@ pub(crate) struct Greeting {
     /// `None` until it has applied the entry that adds it to the group.
     pub(crate) address: Option<String>,
     pub(crate) roster: Roster,
-}
-
-impl Greeting {
-    /// Stands in for the greeting of a release that sends none.
-    pub(crate) fn unstated() -> Greeting {
-        Greeting {
-            format: FIRST_FORMAT,
-            address: None,
-            roster: Roster::unrecorded(),
-        }
-    }
 }
 
 impl<D: Disk> Node<D> {
@@ -80,8 +69,8 @@ impl<D: Disk> Node<D> {
     /// The highest format that every member is known to read.
     pub(super) fn common_format(&self) -> u32 {
         let members = self.replica.members().addresses.keys();
-        let formats = members.map(|peer| self.format_of(*peer).unwrap_or(FIRST_FORMAT));
-        formats.min().unwrap_or(FIRST_FORMAT).min(self.release.format)
+        let formats = members.map(|peer| self.format_of(*peer).unwrap_or(PREVIOUS_FORMAT));
+        formats.fold(self.release.format, u32::min).max(PREVIOUS_FORMAT)
     }
 
     /// What this peer tells one that starts with an empty disk.

@@ -3,7 +3,7 @@
 use super::{cancel, complete, leader, lease, progress, register, with_build_and_worker, work};
 use crate::peer::log_folder;
 use imgcalc_planning::build::Build;
-use imgcalc_planning::plan::testing;
+use imgcalc_planning::testing;
 use imgcalc_shared::attempt::Verdict;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -51,7 +51,10 @@ async fn a_removed_build_takes_only_its_own_results_with_it_and_can_be_built_aga
     complete(&leader, &held).await;
     work(&leader, "w", &third_id).await;
     let (expected, _) = testing::run(&third, |_| 0, |_| false);
-    assert_eq!(leader.view(third_id.clone()).await.unwrap().plan(), expected);
+    assert_eq!(
+        leader.view(third_id.clone()).await.unwrap().plan().answer(&third),
+        expected.answer(&third)
+    );
 
     // Only the removed tasks are redone, and the answer is the same.
     let (again, _) = leader.submit(wider, 0).await.unwrap();

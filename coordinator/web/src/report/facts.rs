@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 /// The report of a build.
 pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
-    if let Some(setup) = &view.build.model {
+    if let Some(setup) = view.build.model() {
         return document(
             &view.id.0,
             &model::body(&view.build, &setup.model, &plan.findings, answer),

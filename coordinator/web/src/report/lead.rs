@@ -108,7 +108,7 @@ mod tests {
     use super::*;
     use crate::report::{html, sample};
     use imgcalc_planning::confirm::result::{Decision, Winner};
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
     use imgcalc_shared::task::Storage;
 
     #[test]

@@ -6,7 +6,7 @@ use super::tables;
 use super::text::{escape, percent};
 use imgcalc_client::table::sensitivity;
 use imgcalc_planning::explore::Answer;
-use imgcalc_planning::methods::sensitivity::{Estimate, SensitivityFacts};
+use imgcalc_planning::research::sensitivity::{Estimate, SensitivityFacts};
 
 const HEADING: &str = "What matters in a format";
 const ROW: f64 = 30.0;

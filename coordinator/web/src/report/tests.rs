@@ -1,9 +1,9 @@
 use super::*;
 use imgcalc_planning::confirm::result::{ClassLoss, Winner};
 use imgcalc_planning::explore::{BucketFacts, Query};
-use imgcalc_planning::methods::sensitivity::Design;
-use imgcalc_planning::plan::testing;
-use imgcalc_planning::search::{NetAlgorithm, NetScore};
+use imgcalc_planning::methods::nets::settings::{NetAlgorithm, NetScore};
+use imgcalc_planning::research::sensitivity::Design;
+use imgcalc_planning::testing;
 
 /// Checks that tags are closed in order, that attributes are quoted, and that every `&` starts an entity.
 fn check_well_formed(page: &str) {

@@ -171,7 +171,7 @@ fn brief(seen: &Seen) -> Brief<'_> {
         nets: answer.nets.as_ref().map(nets),
         search: answer.hyper.as_ref().map(search),
         budget: view.build.search_budget(),
-        budget_is_for: if view.build.search_hyper.is_some() {
+        budget_is_for: if view.build.search_hyper().is_some() {
             "hyper-parameters"
         } else {
             "nets"

@@ -96,7 +96,7 @@ fn down(value: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::server::reply::compressed;
-    use imgcalc_planning::plan::testing;
+    use imgcalc_planning::testing;
 
     #[test]
     fn rounding_never_moves_a_value_across_a_budget() {

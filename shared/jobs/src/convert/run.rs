@@ -266,16 +266,6 @@ impl PreparedStep<'_> {
 }
 
 impl Conversion {
-    /// For a task that a client up to version 0.4.0 has added to a build. `key` is that of its request.
-    pub fn handed_out(out: Base, key: &str, observer: &dyn Observer) -> anyhow::Result<Conversion> {
-        let request = load_request(&out, key)?;
-        let listing: Option<Listing> = pass::load(&out, &format!("{key}.listing"))?;
-        let scan = listing.map(Listing::into_scan).transpose()?;
-        let mut conversion = Conversion::survey(out, request, scan, false, observer)?;
-        conversion.begin()?;
-        Ok(conversion)
-    }
-
     /// Calls `work` with the stored plan of a round, unless that has ended. It never begins a new round.
     fn in_round<T: Default>(
         &mut self,

@@ -37,15 +37,6 @@ impl Base {
             .starts_with(&format!("the base {} is full", self.url()))
     }
 
-    /// Whether a failure, in any place, says that the store which also holds this base does not respond.
-    pub fn shares_outage(&self, failure: &Failure) -> bool {
-        let says = |text: &str| failure.message.contains(text);
-        says(RETRIED)
-            && self
-                .cloud()
-                .is_some_and(|cloud| says(&format!(" in {}://", cloud.scheme())))
-    }
-
     fn explained(&self, verb: &str, key: &str, reason: &Reason) -> Failure {
         if reason.kind == Kind::NoObject {
             return self.missing(key);

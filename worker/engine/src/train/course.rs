@@ -41,7 +41,7 @@ impl Course<'_> {
     }
 
     /// Checks that a training on these images is possible.
-    pub(super) fn check(&self, feeds: &Feeds) -> Result<(), EngineError> {
+    pub(crate) fn check(&self, feeds: &Feeds) -> Result<(), EngineError> {
         feeds.check()?;
         let Hyper {
             learning_rate,
@@ -83,7 +83,7 @@ impl Course<'_> {
 
 /// Number of steps per epoch. An epoch covers all images in batches whose sizes differ by at most one: a
 /// short last batch would have too few images for normalisation.
-pub(super) fn steps(images: u64, batch_size: u64) -> u64 {
+pub(crate) fn steps(images: u64, batch_size: u64) -> u64 {
     images.div_ceil(batch_size).min(images / 2).max(1)
 }
 

@@ -1,7 +1,7 @@
 //! A running training: the state that changes from step to step.
 
 mod captured;
-pub(super) mod checkpoint;
+pub(crate) mod checkpoint;
 mod step;
 
 use super::annotated::Annotated;
@@ -61,7 +61,7 @@ pub(crate) struct Run<'a> {
     pub(crate) standard: Standardisation,
     /// Trains additional nets in every step, if any share the net's weights.
     sandwich: Option<Sandwich>,
-    pub(super) input: Input,
+    pub(crate) input: Input,
     /// Selects channels of the input, if the representation asks for it.
     pub(super) gate: Option<Gate>,
     augmenter: Option<Augmenter>,
@@ -108,7 +108,7 @@ impl<'a> Run<'a> {
     }
 
     /// A training of the largest net together with the nets that share its weights.
-    pub(super) fn sharing(
+    pub(crate) fn sharing(
         shares: Shares,
         course: Course<'a>,
         feeds: &mut Feeds,
@@ -203,7 +203,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    pub(super) fn position(&self) -> Position {
+    pub(crate) fn position(&self) -> Position {
         Position {
             epoch: self.curve.len() as u32,
             step: self.present.step,
@@ -279,7 +279,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    pub(super) fn epoch(
+    pub(crate) fn epoch(
         &mut self,
         feeds: &mut Feeds,
         observer: &mut dyn Observer,
@@ -337,7 +337,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn obey(&mut self, observer: &mut dyn Observer) -> Result<(), EngineError> {
+    pub(crate) fn obey(&mut self, observer: &mut dyn Observer) -> Result<(), EngineError> {
         super::obey(observer, self.position(), || {
             if self.images_here == 0 {
                 return Ok(None);
@@ -396,7 +396,7 @@ impl<'a> Run<'a> {
         self.present.loss_sum / self.present.images as f64
     }
 
-    pub(super) fn progress(&self) -> Progress {
+    pub(crate) fn progress(&self) -> Progress {
         let (Position { epoch, step }, last) = (self.position(), self.curve.last());
         Progress {
             epoch,

@@ -1,7 +1,8 @@
 //! Nets that are trained with shared weights: they learn, and interruptions do not change the result.
 
 use crate::support::*;
-use imgcalc_engine::{EngineError, Init, Position, Wish, supernet};
+use imgcalc_engine::research::supernet;
+use imgcalc_engine::{EngineError, Init, Position, Wish};
 use imgcalc_planning::search::{NetName, NetSpace};
 use imgcalc_shared::task::EpochPoint;
 use imgcalc_shared::training::{Hyper, Net, Optimizer, Precision};

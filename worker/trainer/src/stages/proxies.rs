@@ -25,7 +25,7 @@ pub(super) fn run(
     let (mut feeds, read) = context.feeds(dataset, *images, *input, None)?;
     stop_if_asked(observer)?;
     let net = definition::of(&context.base, net)?;
-    let found = imgcalc_engine::proxies(&net, &mut feeds, representation, *batch, *seed)
+    let found = imgcalc_engine::research::proxies(&net, &mut feeds, representation, *batch, *seed)
         .map_err(|error| read.failure().unwrap_or_else(|| error.into()))?;
     Ok(Outcome::Proxies(found))
 }

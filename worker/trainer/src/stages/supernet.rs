@@ -52,9 +52,12 @@ fn train_at(
     watch: &mut Watch,
 ) -> Result<(Vec<f64>, Vec<EpochPoint>), Failure> {
     let found = watch.checkpoints.furthest_first()?;
-    let resumed = found.resume(|bytes| imgcalc_engine::supernet(nets, hyper, feeds, Some(bytes), watch))?;
+    let resumed =
+        found.resume(|bytes| imgcalc_engine::research::supernet(nets, hyper, feeds, Some(bytes), watch))?;
     match resumed {
         Some(trained) => Ok(trained),
-        None => Ok(imgcalc_engine::supernet(nets, hyper, feeds, None, watch)?),
+        None => Ok(imgcalc_engine::research::supernet(
+            nets, hyper, feeds, None, watch,
+        )?),
     }
 }

@@ -33,14 +33,12 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         (None, Some(trial)) => of_trial(hyper_search(&view, &plan)?, TrialId(trial))?,
         (None, None) => of_all(&view, &plan, target)?,
     };
-    arguments
-        .output
-        .print(&crate::show::aliases::added(value), |_| text)
+    arguments.output.print(&value, |_| text)
 }
 
 fn of_net(view: &BuildView, plan: &Plan, net: usize) -> anyhow::Result<(Value, String)> {
     let nets = plan.findings.nets();
-    let nets = nets.with_context(|| match view.build.search_nets {
+    let nets = nets.with_context(|| match view.build.search_nets() {
         Some(_) => not_started(view, "nets"),
         None => format!(
             "{} has no search over nets: its spec has no [search.nets]",
@@ -131,16 +129,16 @@ fn hyper_search<'a>(view: &BuildView, plan: &'a Plan) -> anyhow::Result<&'a Sear
     if let Some(found) = plan.findings.hyper() {
         return Ok(found);
     }
-    match (&view.build.search_hyper, &view.build.search_nets) {
+    match (view.build.search_hyper(), view.build.search_nets()) {
         (Some(_), _) => bail!(not_started(view, "hyper-parameters")),
         (None, Some(_)) if plan.findings.nets().is_some() => {
             bail!("{id} has no trials, only nets; use `imgcalc explain {id} --net N`")
         }
         (None, Some(_)) => bail!(not_started(view, "nets")),
-        (None, None) if view.build.tournament.is_some() || view.build.model.is_some() => {
+        (None, None) if view.build.tournament().is_some() || view.build.model().is_some() => {
             bail!("{id} has no trials; `imgcalc explain {id}` explains its answer, once it has one")
         }
-        (None, None) if plan.findings.embedding().is_some() || view.build.sensitivity.is_some() => {
+        (None, None) if plan.findings.embedding().is_some() || view.build.sensitivity().is_some() => {
             bail!("{id} has no trials; use `imgcalc explain {id}` without a number")
         }
         (None, None) => bail!(

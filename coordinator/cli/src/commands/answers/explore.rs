@@ -113,7 +113,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(found) = answer
         .confirmation
         .as_ref()
-        .filter(|_| view.build.joint.is_some() && !arguments.all)
+        .filter(|_| view.build.joint().is_some() && !arguments.all)
     {
         anyhow::ensure!(
             query == Query::default(),
@@ -225,7 +225,7 @@ fn of_joint_search(view: &BuildView, plan: &Plan, answer: &Answer, target: &Targ
 fn errors(arguments: &Args, view: &BuildView, plan: &Plan) -> anyhow::Result<()> {
     let id = &view.id;
     anyhow::ensure!(
-        view.build.model.is_none(),
+        view.build.model().is_none(),
         "build {id} tests a model; `imgcalc report {id}` shows the answers that have changed"
     );
     let errors = block_in_place(|| NetErrors::of(view, plan))?.with_context(|| {

@@ -93,6 +93,7 @@ async fn measure(arguments: MeasureArgs, target: &Target) -> anyhow::Result<()> 
             printable(offered[0])
         );
     };
+    anyhow::ensure!(before.can_be_retimed(), known_build::keeps_times(&before));
     let is_open = |planned: &Planned| !planned.has_ended() && planned.task.hardware() == Some(class);
     let was_interrupted = class != plain_class(class) && before.plan().tasks.iter().any(is_open);
     let amendment = if was_interrupted {

@@ -57,7 +57,6 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let cost = status.headline.cost;
     let mut value = serde_json::to_value(status)?;
     value["budgets"] = json!(budgets);
-    let value = crate::show::aliases::added(value);
     arguments.output.print(&value, |_| {
         let (done, expected) = plan.counts();
         let bytes = bytes_beside(&view, &plan);
@@ -87,7 +86,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         facts.extend(cost.facts());
         facts.extend(plan.left_out(&view.build).map(|words| ("left out", words)));
         facts.extend(budgets::budget_facts(&budgets, None));
-        if view.build.model.is_none() {
+        if view.build.model().is_none() {
             facts.push(("read", units::bytes(bytes_read(&view) as f64)));
         }
         facts.extend(progress::bytes_words(&bytes).map(|words| ("", words)));

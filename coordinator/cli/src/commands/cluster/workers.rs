@@ -49,7 +49,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     match arguments.verb {
         Verb::List { output } => {
             let overview = target.source().await?.overview().await?;
-            let value = crate::show::aliases::added(serde_json::to_value(&overview.workers)?);
+            let value = serde_json::to_value(&overview.workers)?;
             output.print(&value, |_| table(&overview.workers))
         }
         Verb::Drain {

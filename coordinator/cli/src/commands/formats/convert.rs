@@ -290,7 +290,7 @@ impl Args {
             None if self.is_for_students(view) => Storage::Format(of_students(view)?.0),
             None => recommended(view)?,
         };
-        let model = build.model.as_ref().map(|setup| &setup.model);
+        let model = build.model().map(|setup| &setup.model);
         let mut recipe = Recipe::new(&Base::open_existing(&build.base)?, &build.dataset, model, storage)?;
         ensure!(
             !self.smallest || storage.format().is_some(),

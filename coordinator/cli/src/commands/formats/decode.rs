@@ -20,6 +20,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(arguments: &Args) -> anyhow::Result<()> {
+    crate::run::privacy::keep_like(&arguments.input);
     let codebook = arguments.codebook.as_deref().map(read_codebook).transpose()?;
     let results = imgcalc_data::decode(&arguments.input, &arguments.out, codebook.as_ref())?;
     output::converted(results, &arguments.out, arguments.output, |rows| {

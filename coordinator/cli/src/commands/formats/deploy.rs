@@ -116,7 +116,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let before = with_answer(source.view(&id).await?)?;
     arguments.check_files()?;
     crate::run::privacy::keep_like_dataset(&before.build.base, &before.build.dataset_name);
-    if let Some(setup) = &before.build.model {
+    if let Some(setup) = before.build.model() {
         ensure!(
             arguments.drop_in.is_none() || setup.faster.is_some(),
             "--drop-in needs a trained net or a build of `imgcalc find --faster`; {id} leaves your model as it is"

@@ -96,6 +96,7 @@ pub(crate) async fn run(
     target: impl FnOnce() -> anyhow::Result<Target>,
 ) -> anyhow::Result<()> {
     let (input, out) = (&arguments.input, &arguments.out);
+    crate::run::privacy::keep_like(input);
     let codebook = arguments.codebook.as_deref().map(read_codebook).transpose()?;
     let model;
     let form = match (&codebook, &arguments.format) {
@@ -105,7 +106,7 @@ pub(crate) async fn run(
             let target = target()?;
             let format = named_format::formats_in(arguments.format.as_slice(), &target).await?[0];
             let build = target.view(Some(name)).await?.build;
-            model = build.model.as_ref().map(|setup| setup.model.like_formats());
+            model = build.model().map(|setup| setup.model.like_formats());
             block_in_place(|| arguments.form_of_build(format, &build, model.as_ref()))?
         }
         (None, None) => bail!("give --format or --codebook"),

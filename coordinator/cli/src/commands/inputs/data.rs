@@ -29,7 +29,6 @@ enum Verb {
     /// Check every object of a dataset and of its columns in a base.
     Verify(verify::Args),
     /// Delete the pixels of a dataset and the columns of its searches, after verifying the formats that stay.
-    #[command(alias = "drop")]
     DropPixels(shrink::PixelsArgs),
     /// Write a dataset back as ordinary files, with names, labels and splits.
     Export(export::Args),

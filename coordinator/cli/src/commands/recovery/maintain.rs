@@ -1,7 +1,6 @@
 //! `imgcalc backup | restore | relocate`: saves the ledger to a file, loads it into a new one, and follows a base that
 //! has moved.
 
-use crate::run::amendment::too_old;
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::notes::leave_notes;
 use imgcalc_client::offline::open_alone;
@@ -43,8 +42,7 @@ pub(crate) async fn backup(arguments: FileArgs, target: &Target) -> anyhow::Resu
     let state = match target.source().await? {
         Source::Running(group) => {
             let reply = group.call(BuildsClient::backup, BackupRequest {}).await;
-            backup::open(&reply.map_err(too_old)?.backup)
-                .context("the coordinators' backup cannot be used")?
+            backup::open(&reply?.backup).context("the coordinators' backup cannot be used")?
         }
         Source::Offline(_) => {
             if Identity::read(&target.data_dir.0)?.is_some_and(|peer| peer.founders.len() > 1) {
@@ -53,6 +51,7 @@ pub(crate) async fn backup(arguments: FileArgs, target: &Target) -> anyhow::Resu
             read_whole_log(&target.data_dir.0)?
         }
     };
+    crate::run::privacy::keep_like(&target.data_dir.0);
     local_files::write(&arguments.file, &backup::seal(&state))?;
     note!("saved {} to {}", summary(&state), arguments.file.display());
     let bases: BTreeSet<&str> = state.searches().map(|(_, build)| build.base.as_str()).collect();
@@ -77,10 +76,7 @@ pub(crate) async fn restore(arguments: FileArgs, target: &Target) -> anyhow::Res
         );
         let request = RestoreRequest { backup: bytes };
         let group = target.group().await?;
-        group
-            .call(BuildsClient::restore, request)
-            .await
-            .map_err(too_old)?;
+        group.call(BuildsClient::restore, request).await?;
     } else {
         offline(Maintenance::Restore(Box::new(state)), "imgcalc restore", target).await?;
     }
@@ -122,10 +118,7 @@ pub(crate) async fn relocate(arguments: RelocateArgs, target: &Target) -> anyhow
     match source {
         Source::Running(group) => {
             let request = RelocateRequest { from, to };
-            group
-                .call(BuildsClient::relocate, request)
-                .await
-                .map_err(too_old)?;
+            group.call(BuildsClient::relocate, request).await?;
         }
         Source::Offline(_) => offline(Maintenance::Relocate { from, to }, "imgcalc relocate", target).await?,
     }

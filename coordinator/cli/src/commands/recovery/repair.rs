@@ -1,6 +1,5 @@
 //! `imgcalc repair`: finds the weights of a build that are missing or damaged, and copies or trains them again.
 
-use crate::run::amendment::too_old;
 use crate::run::build::objects;
 use crate::run::local::LocalCoordinator;
 use crate::show::watch;
@@ -152,7 +151,7 @@ async fn redo(
                 build: id.to_string(),
                 tasks: tasks.iter().map(TaskId::to_string).collect(),
             };
-            group.call(BuildsClient::redo, request).await.map_err(too_old)?;
+            group.call(BuildsClient::redo, request).await?;
             watch::watched(&mut Source::Running(group), id).await
         }
         Source::Offline(_) => {

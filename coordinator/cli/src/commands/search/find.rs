@@ -35,7 +35,7 @@ use imgcalc_data::import::{Survey, survey};
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::budget::Limit;
 use imgcalc_planning::confirm::Goal;
-use imgcalc_planning::search::JointSearch;
+use imgcalc_planning::methods::joint::settings::JointSearch;
 use imgcalc_planning::time_budget::TimeBudget;
 
 use imgcalc_planning::spec::DatasetFacts;

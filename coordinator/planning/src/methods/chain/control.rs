@@ -5,7 +5,7 @@ use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
 
 use super::Link;
-use super::levels::log_area;
+use crate::bucket::log_area;
 
 /// A shorter chain cannot spare one of its trainings, so its control comes on top of them.
 const TRAININGS_MIN: usize = 8;

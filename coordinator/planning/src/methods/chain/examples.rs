@@ -1,10 +1,10 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
 use crate::methods::chain::Strategy;
-use crate::methods::tests::{Example, as_of};
-use crate::plan::testing::build;
+use crate::methods::tests::Example;
+use crate::migration::{Release, as_of};
 use crate::plan::tests::budget::{confirmed, with_short_chain};
-use imgcalc_shared::release::Release;
+use crate::testing::build;
 
 pub(crate) fn examples() -> Vec<Example> {
     let short = with_short_chain(build());

@@ -10,11 +10,12 @@ use crate::performance::is_better_than_guessing;
 use crate::plan::{Plan, Planned, Stage};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Task, TrainTask, Trained};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 /// A link of the chain with its result.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TrainedLink {
     pub link: Link,
     /// The round that the training belongs to, starting at 1.
@@ -22,7 +23,7 @@ pub struct TrainedLink {
     pub trained: Trained,
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ChainFindings {
     /// The buckets, once all profiles have finished.
     pub buckets: Option<Buckets>,

@@ -8,23 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::bucket::level;
 use imgcalc_shared::format::Format;
 
 use super::{Link, Strategy};
-
-/// The base 2 logarithm of the ratio of areas that a level spans.
-const LEVEL_STEP: f64 = 0.75;
-
-/// The base 2 logarithm of the share of the image's area that a plane has.
-pub fn log_area(format: Format) -> f64 {
-    let [down, across, ..] = format.features();
-    down + across
-}
-
-/// 0 for the largest planes.
-pub fn level(format: Format) -> i32 {
-    ((1e-9 - log_area(format)) / LEVEL_STEP) as i32
-}
 
 /// Like [`super::extend`]. The formats of the first level start from the very first one.
 pub fn extend_by_levels(

@@ -17,11 +17,6 @@ use imgcalc_shared::task::Storage;
 /// Its settings are the build's buckets and strategies.
 pub(crate) struct Chain;
 
-/// Every build has those, so this method comes last.
-pub(crate) fn of(_build: &Build) -> Option<&dyn Method> {
-    Some(&Chain)
-}
-
 /// The number of trainings in sampled buckets, before the buckets are known.
 pub(crate) fn sampled_trainings(draft: &Draft) -> usize {
     let build = draft.build;

@@ -27,7 +27,7 @@
 
 pub mod control;
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 pub(crate) mod findings;
 pub(crate) mod forecast;
 pub mod levels;
@@ -36,27 +36,18 @@ pub(crate) mod rounds;
 pub mod sampling;
 pub(crate) mod strategies;
 
+pub use crate::bucket::Strategy;
 pub use findings::ChainFindings;
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-/// Where the initial weights of the sampled formats come from.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Strategy {
-    /// The chain: the densest format from scratch, every other format from the nearest denser one.
-    #[default]
-    DenseToSparse,
-    /// The sparsest format from scratch, every other format from the nearest sparser one.
-    SparseToDense,
-    /// The densest format from scratch, all others from it.
-    FromDensest,
-    /// The sparsest format from scratch, all others from it.
-    FromSparsest,
-    /// Every format from scratch: the reference for the chain.
-    Scratch,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    pub format: Format,
+    /// The format whose weights it starts from; `None` if it is trained from scratch.
+    pub parent: Option<Format>,
 }
 
 impl Strategy {
@@ -106,13 +97,6 @@ impl Strategy {
             Strategy::Scratch => formats.min(1),
         }
     }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Link {
-    pub format: Format,
-    /// The format whose weights it starts from; `None` if it is trained from scratch.
-    pub parent: Option<Format>,
 }
 
 /// Adds a round to the formats that a strategy has trained. `trained` holds the formats of earlier rounds in

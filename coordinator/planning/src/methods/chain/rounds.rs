@@ -9,16 +9,16 @@
 
 use crate::bucket::{Buckets, Choice, next_round};
 use crate::build::{Amendment, Build};
-use crate::explore::TrainedLink;
+use crate::detours::PlanStep;
 use crate::methods::chain::control::Control;
+use crate::methods::chain::findings::TrainedLink;
 use crate::methods::chain::levels::extend_by_levels;
 use crate::methods::chain::sampling::{near_bend, spine};
 use crate::methods::chain::{Link, Strategy, extend};
 use crate::plan::draft::Draft;
 use crate::plan::pending::{Pending, wait_until};
-use crate::plan::{Planned, Readiness, Stage, training};
+use crate::plan::{Readiness, Stage, training};
 use imgcalc_shared::format::{Format, spread};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Input, Outcome, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,8 +78,7 @@ pub(crate) fn plan(draft: &mut Draft, choose: impl FnOnce(&mut Rounds)) -> Resul
         is_running: false,
         tracks: tracks(build),
         given: BTreeSet::new(),
-        // Before version 0.5.0, only a long chain along the curve had one.
-        needs_control: build.search_rules() >= Release::V0_5 && build.strategy != Strategy::Scratch,
+        needs_control: build.detours.keeps(PlanStep::Control) && build.strategy != Strategy::Scratch,
     };
     choose(&mut rounds);
     let is_sampled = !rounds.is_running;
@@ -311,7 +310,7 @@ impl Rounds<'_, '_> {
                 }
                 // A later refinement must not change what the final training starts from.
                 Amendment::Deploy { format, .. } if !self.is_running => {
-                    let link = self.training_of(*format);
+                    let link = self.draft.link_of(*format);
                     self.draft.trained_before.entry(*format).or_insert(link);
                     continue;
                 }
@@ -357,16 +356,6 @@ impl Rounds<'_, '_> {
     fn note_confirmation(&mut self) {
         let findings = self.draft.findings.chain_mut();
         findings.confirmed_before = (!self.is_running).then(|| findings.next_round());
-    }
-
-    /// The training of a format in the chain, if it has a result.
-    fn training_of(&self, format: Format) -> Option<TaskId> {
-        let is_link = |planned: &&Planned| {
-            planned.stage == Stage::Chain
-                && planned.status == Readiness::Done
-                && matches!(&planned.task, Task::Train(train) if train.input == Input::Format(format))
-        };
-        self.draft.tasks().iter().find(is_link).map(|planned| planned.id)
     }
 
     pub(crate) fn per_bucket(&self) -> usize {

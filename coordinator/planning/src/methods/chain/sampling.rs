@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use imgcalc_shared::format::{Format, spread};
 
-use super::levels::level;
 use crate::bucket::Buckets;
+use crate::bucket::level;
 
 /// An accuracy that is at most this far below the best one has reached the top.
 const MARGIN: f64 = 0.01;

@@ -1,8 +1,8 @@
 //! Compares transfer strategies on the same formats: accuracy and cost.
 
 use crate::build::Build;
-use crate::explore::TrainedLink;
 use crate::methods::chain::Strategy;
+use crate::methods::chain::findings::TrainedLink;
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

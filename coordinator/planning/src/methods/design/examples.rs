@@ -1,12 +1,13 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
-use crate::methods::tests::{Example, as_of};
+use crate::methods::design::Design;
+use crate::methods::tests::Example;
+use crate::migration::{Release, as_of};
 use crate::plan::tests::design::confirmed;
-use imgcalc_shared::release::Release;
 
 pub(crate) fn examples() -> Vec<Example> {
     let mut released = as_of(Release::E82cca72, confirmed());
-    let design = released.design.as_mut().unwrap();
+    let design = released.settings.get_mut::<Design>().unwrap();
     design.has_strong_rivals = false;
     design.has_avif = false;
     vec![

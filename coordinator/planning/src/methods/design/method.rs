@@ -14,11 +14,10 @@ use crate::plan::pending::Pending;
 use crate::plan::rehearsal::guess;
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Input, Outcome, ScoreTask, Scores, Storage, Task, TaskId};
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.design.as_ref()?)
+    Some(build.design()?)
 }
 
 impl Method for Design {
@@ -100,7 +99,7 @@ impl Candidates for Design {
         let reads_pictures = !matches!(input, Input::Encoded(encoding) if encoding.coefficients().is_some());
         let (has_net_on_pixels, suits_input) = match purpose {
             Purpose::Baseline => (self.has_net_on_pixels(), reads_pictures && self.rivals),
-            Purpose::Confirmation(rules) => (rules >= Release::A55b8344, true),
+            Purpose::Confirmation { has_strong_rivals } => (has_strong_rivals, true),
             Purpose::Deployment => (self.has_net_on_pixels(), true),
         };
         let parent = scoring::parent(draft, input, has_net_on_pixels);

@@ -7,10 +7,9 @@
 //! ```
 
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 pub(crate) mod method;
 pub(crate) mod scoring;
-pub(crate) mod spec;
 
 use crate::findings::Findings;
 use imgcalc_shared::format::{BlockShape, Family, Format, QUANT_MAX, Quantisation, Sampling, Size, Table};

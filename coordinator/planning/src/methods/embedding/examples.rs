@@ -1,13 +1,18 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
-use crate::methods::tests::{Example, as_of};
-use crate::plan::testing::embedding;
+use crate::methods::embedding::EmbeddingSearch;
+use crate::methods::tests::Example;
+use crate::migration::{Release, as_of};
 use crate::plan::tests::budget::{confirmed, with_short_chain};
-use imgcalc_shared::release::Release;
+use crate::testing::embedding;
 
 pub(crate) fn examples() -> Vec<Example> {
     let mut with_chain = with_short_chain(embedding(true));
-    with_chain.embedding.as_mut().unwrap().with_chain = true;
+    with_chain
+        .settings
+        .get_mut::<EmbeddingSearch>()
+        .unwrap()
+        .with_chain = true;
     vec![
         Example::new("verified", confirmed(embedding(true))),
         Example::new("unverified", confirmed(embedding(false))),

@@ -3,6 +3,7 @@
 use super::{EmbeddingSearch, plan, ranked_for_bytes};
 use crate::build::Build;
 use crate::confirm::Goal;
+use crate::detours::PlanStep;
 use crate::findings::Findings;
 use crate::methods::chain::method::{Chain, GivenFormats, sampled_trainings, trained_before_request};
 use crate::methods::formats;
@@ -12,11 +13,10 @@ use crate::plan::forecast::unplanned::{SecondsAhead, Unplanned};
 use crate::plan::method::{Candidates, Costs, Estimated, Method, MethodFacts};
 use crate::plan::pending::Pending;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::Storage;
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.embedding.as_ref()?)
+    Some(build.embedding()?)
 }
 
 impl Method for EmbeddingSearch {
@@ -48,13 +48,14 @@ impl Candidates for EmbeddingSearch {
     /// Without any training, only the embedding says which formats are worth trying.
     fn formats(&self, confirming: &Confirming) -> Result<Vec<Estimated>, Pending> {
         let findings = &confirming.draft.findings;
-        let rules = confirming.draft.build.search_rules();
-        let decides = trained_before_request(findings)?.is_empty() && rules >= Release::V0_3;
+        let detours = &confirming.draft.build.detours;
+        let decides =
+            trained_before_request(findings)?.is_empty() && detours.keeps(PlanStep::EmbeddingChooses);
         let Some(walk) = findings.embedding().filter(|_| decides) else {
             return Chain.formats(confirming);
         };
         let unestimated = |&format: &Format| Some((confirming.candidate(format)?, None));
-        if confirming.request.goal == Goal::Bytes && rules >= Release::V0_5 {
+        if confirming.request.goal == Goal::Bytes && detours.keeps(PlanStep::EmbeddingRanksBytes) {
             let mut answers =
                 Vec::from_iter(ranked_for_bytes(&walk.to_densest).iter().filter_map(unestimated));
             // A format answers some budget only if it is smaller than all better ones.

@@ -15,12 +15,11 @@
 
 mod bytes;
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 mod map;
 pub(crate) mod method;
 pub(crate) mod plan;
 mod search;
-pub(crate) mod spec;
 mod vectors;
 mod walk;
 

@@ -2,6 +2,7 @@
 //! formats. One round trains them. If the embedding runs beside the chain, that round follows the chain's own, and has only new formats.
 
 use crate::build::Build;
+use crate::detours::PlanStep;
 use crate::findings::Findings;
 use crate::methods::chain::rounds::Rounds;
 use crate::methods::embedding::{
@@ -11,7 +12,6 @@ use crate::plan::Stage;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{EmbedTask, Embedded, Outcome, Task};
 use imgcalc_shared::training::{Embedding, Representation};
 
@@ -57,7 +57,7 @@ fn walk(draft: &mut Draft, search: &EmbeddingSearch) -> Result<Option<Vec<Format
         images: build.images,
         formats: formats.clone(),
         embedding: Embedding {
-            pictures: build.search_rules() >= Release::V0_3
+            pictures: build.detours.keeps(PlanStep::EmbeddingChooses)
                 && matches!(build.scratch.representation, Representation::Picture(_)),
             ..search.settings.clone()
         },
@@ -109,7 +109,7 @@ fn facts(
             *densest,
             &costs,
             build.buckets.into(),
-            build.search_rules(),
+            build.detours.keeps(PlanStep::EmbeddingChooses),
         )
         .ok()
     });

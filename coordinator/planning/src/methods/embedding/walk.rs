@@ -3,7 +3,6 @@
 use super::vectors::{common, cosine, unit};
 use crate::bucket::Buckets;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::FormatVector;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -75,7 +74,7 @@ pub fn trace(
     densest: Format,
     costs: &[FormatCost],
     count: usize,
-    rules: Release,
+    prefers_finer: bool,
 ) -> Result<Vec<Step>, TraceError> {
     let expected = rows.first().map_or(0, |row| row.vector.len());
     let mut vectors = BTreeMap::new();
@@ -112,7 +111,7 @@ pub fn trace(
         vectors,
         costs: known,
         densest,
-        rules,
+        prefers_finer,
     };
     Ok(walk.steps())
 }
@@ -142,7 +141,7 @@ struct FormatWalk {
     vectors: BTreeMap<Format, Vec<f64>>,
     costs: BTreeMap<Format, FormatCost>,
     densest: Format,
-    rules: Release,
+    prefers_finer: bool,
 }
 
 impl FormatWalk {
@@ -159,7 +158,7 @@ impl FormatWalk {
         }
         for bucket in (0..self.buckets.len()).rev() {
             let mut formats: Vec<Format> = of_bucket(faster, bucket).collect();
-            if self.rules >= Release::V0_3 {
+            if self.prefers_finer {
                 let all = formats.clone();
                 formats.retain(|&format| !all.iter().any(|&other| is_finer(other, format)));
             }

@@ -104,7 +104,7 @@ impl<'a> Prospect<'a> {
             self.rest
                 .training(nets, self.area, build.scratch.epochs.into(), Stage::Confirm)
         };
-        let searches = f64::from(build.search_nets.is_some()) + f64::from(build.search_hyper.is_some());
+        let searches = f64::from(build.search_nets().is_some()) + f64::from(build.search_hyper().is_some());
         training(self.rest.net_of_spec())
             + searches * training(self.winners())
             + self.rest.plan.findings.execute.len() as f64 * self.timing()
@@ -114,7 +114,7 @@ impl<'a> Prospect<'a> {
 /// Until the format is chosen: the largest picture within the time budget, because that is usually the most accurate.
 fn searched_area(build: &Build, plan: &Plan) -> f64 {
     let findings = &plan.findings;
-    let (chosen, time) = match (&build.search_nets, &build.search_hyper) {
+    let (chosen, time) = match (build.search_nets(), build.search_hyper()) {
         (Some(search), _) => (
             findings.nets().map(|found| found.format).or(search.format),
             search.time,

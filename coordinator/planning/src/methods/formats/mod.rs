@@ -6,6 +6,7 @@
 //!
 //! A search over nets or hyper-parameters on a format that the spec names does not wait for the rounds.
 
+mod followers;
 pub(crate) mod forecast;
 mod recipe;
 pub(crate) mod searched_format;

@@ -1,7 +1,7 @@
 //! Chooses the format on which a search over nets or hyper-parameters trains.
 
 use crate::build::Build;
-use crate::explore::Query;
+use crate::detours::PlanStep;
 use crate::findings::Findings;
 use crate::methods::chain::control::Control;
 use crate::methods::embedding::{Step, best_within, highest_within};
@@ -9,7 +9,6 @@ use crate::plan::Readiness;
 use crate::plan::draft::Draft;
 use crate::plan::pending::{Pending, wait_until};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 
 /// The format for a search over `what`: the one named in the spec, or the best one found within `time_us`. Its columns exist or can be
 /// created. `None` if there is no such format; the findings then list the search as missing.
@@ -70,16 +69,12 @@ fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Fi
     let steps = findings.embedding().into_iter().flat_map(|found| &found.steps);
     let steps: Vec<Step> = steps.cloned().collect();
     let budget = time_us.unwrap_or(f64::INFINITY);
-    let recommended = if build.search_rules() >= Release::V0_3 {
+    let recommended = if build.detours.keeps(PlanStep::EmbeddingChooses) {
         best_within(&steps, budget)
     } else {
         highest_within(&steps, budget, |step| step.agreement)
     };
     let recommended = recommended.map(|step| step.format);
-    let query = Query {
-        time_us,
-        ..Query::default()
-    };
     recommended.or_else(|| {
         let mut before = findings.clone();
         let chain = before.chain_mut();
@@ -91,6 +86,6 @@ fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Fi
                 .all(|trained| trained.link.format != control.format)
         };
         chain.control.take_if(is_lost);
-        Some(before.answer(build, feasible).within(query).first()?.format)
+        before.best_within(build, feasible, time_us)
     })
 }

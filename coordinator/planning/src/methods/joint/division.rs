@@ -6,11 +6,11 @@ use super::timing::Timings;
 use crate::budget::{NEW_DIVISION_FACTOR, too_small};
 use crate::build::Build;
 use crate::confirm::Confirm;
-use crate::methods::joint::findings::SearchKind;
+use crate::confirm::joint::SearchKind;
+use crate::methods::joint::settings::JointSearch;
 use crate::plan::draft::Draft;
 use crate::plan::pending::{Pending, wait_until};
 use crate::plan::{Planned, Stage, training_of_spec};
-use crate::search::JointSearch;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::TrainTask;
@@ -139,7 +139,7 @@ impl Shares {
         let test_image_seconds = FORWARD_PASSES * pass_seconds;
         let timing_seconds = spent(draft, 0);
         let fixed_seconds = timing_seconds
-            + build.search_nets.as_ref().map_or(0.0, |_| SHORTLIST_SECONDS)
+            + build.search_nets().map_or(0.0, |_| SHORTLIST_SECONDS)
             + least_passes * pass_seconds
             + test_image_seconds * f64::from(request.images.total().min(TEST_IMAGES_MIN));
         let least_seconds = fixed_seconds / FIXED_SHARE_MAX;
@@ -199,8 +199,7 @@ impl Shares {
         let seconds = self.for_searches(build, joint, pass_seconds);
         let each = self.net_length(build, joint, pass_seconds).passes() * pass_seconds;
         let most = build
-            .search_nets
-            .as_ref()
+            .search_nets()
             .map_or(0, |search| search.trainings() as usize);
         ((seconds / (each + 2.0 * TASK_SECONDS)).ceil() as usize)
             .max(2)
@@ -214,7 +213,7 @@ impl Shares {
         joint: JointSearch,
         pass_seconds: f64,
     ) -> Option<Length> {
-        let epochs = build.search_hyper.as_ref()?.search.epochs.max;
+        let epochs = build.search_hyper()?.search.epochs.max;
         let passes = LONG_SHARE * self.final_length(build, joint, pass_seconds).passes();
         let length = Length::with_epochs(passes, build.images, epochs);
         (WHOLE_TRIALS_MIN * length.passes() * pass_seconds <= self.trials_seconds).then_some(length)
@@ -250,7 +249,7 @@ impl Shares {
         let seconds = self.for_searches(build, joint, pass_seconds);
         self.final_seconds = self.final_length(build, joint, pass_seconds).passes() * pass_seconds;
 
-        if let Some(search) = &build.search_hyper {
+        if let Some(search) = build.search_hyper() {
             self.trials_seconds = seconds
                 * if prices.is_empty() {
                     1.0 - CHAIN_SHARE
@@ -305,7 +304,7 @@ impl Shares {
         let links = (formats.len() - 1)
             .min(usize::from(build.buckets_sampled) * usize::from(build.formats_per_bucket));
         // The first training, its control, any embedding, and the links.
-        let trainings = 2.0 + f64::from(build.embedding.is_some()) + links as f64 / f64::from(LINK_DIVISOR);
+        let trainings = 2.0 + f64::from(build.embedding().is_some()) + links as f64 / f64::from(LINK_DIVISOR);
         let passes = (seconds - TASK_SECONDS * (links + 2) as f64) / trainings / pass_seconds;
         let epochs = Length::within(passes, build.images, build.scratch.epochs).epochs;
         let length = Length::with_epochs(passes, build.images, epochs.max(LINK_DIVISOR));
@@ -344,10 +343,10 @@ impl Shares {
         let each = self.for_searches(build, joint, pass_seconds) / MANY_NETS / pass_seconds;
         let passes = each.clamp(SHORT_SHARE * whole.passes(), LONG_SHARE * whole.passes());
         // A budget that pays for the most nets also pays for longer trainings, which compare them more fairly.
-        let most = build.search_nets.as_ref().map_or(1, |search| search.trainings());
+        let most = build.search_nets().map_or(1, |search| search.trainings());
         let ample = (1.0 - CHAIN_SHARE - TRIALS_SHARE) * each * MANY_NETS / f64::from(most + 1);
         let passes = passes.max(ample.min(whole.passes()));
-        let epochs_max = build.search_nets.as_ref().map_or(1, |search| search.epochs);
+        let epochs_max = build.search_nets().map_or(1, |search| search.epochs);
         Length::within(passes, build.images, epochs_max)
     }
 }

@@ -1,14 +1,19 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
+use crate::methods::nets::settings::NetSearch;
 use crate::methods::tests::Example;
+use crate::methods::trials::settings::HyperSearch;
 use crate::plan::tests::joint::resolved;
 
 pub(crate) fn examples() -> Vec<Example> {
     let example = |name, fields: &str, budget| {
         let mut build = resolved(&format!("preset = 'find'\n{fields}")).unwrap();
-        if let Some((nets, trials)) = build.search_nets.as_mut().zip(build.search_hyper.as_mut()) {
+        let has_trials = build.search_hyper().is_some();
+        if let Some(nets) = build.settings.get_mut::<NetSearch>().filter(|_| has_trials) {
             nets.space.depths = vec![1];
             nets.budget.trainings = Some(6);
+        }
+        if let Some(trials) = build.settings.get_mut::<HyperSearch>() {
             trials.search.budget.epochs = Some(40);
         }
         Example {

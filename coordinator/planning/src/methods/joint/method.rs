@@ -19,14 +19,14 @@ use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Storage;
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.joint.as_ref()?)
+    Some(build.joint()?)
 }
 
 impl Build {
     /// Whether it is a joint search whose winner can also get an ordinary confirmation, with other seeds, formats or goals. With a time
     /// or a budget, the lengths of its trainings depend on timings, so further trainings would not be equal.
     pub fn confirms_anew(&self) -> bool {
-        self.joint.is_some_and(|joint| joint.time.is_none()) && self.budget.is_none()
+        self.joint().is_some_and(|joint| joint.time.is_none()) && self.budget.is_none()
     }
 }
 
@@ -91,6 +91,7 @@ impl Method for JointSearch {
         MethodFacts {
             has_baselines: false,
             divides_budget: true,
+            deploys_from_links: false,
             shares_columns: false,
             ..among_formats(build).facts(build)
         }

@@ -10,24 +10,23 @@
 
 mod division;
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 pub(crate) mod final_test;
 mod finals;
 pub mod findings;
 mod length;
 pub(crate) mod method;
 mod searches;
-pub(crate) mod settings;
+pub mod settings;
 pub(super) mod shortlist;
-pub(crate) mod spec;
 pub(super) mod timing;
 mod truncated;
 
 use crate::confirm::Confirm;
-use crate::methods::joint::findings::JointFindings;
+use crate::confirm::joint::JointFindings;
+use crate::methods::joint::settings::JointSearch;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
-use crate::search::JointSearch;
 use division::Shares;
 use imgcalc_shared::task::{Storage, TaskId};
 use imgcalc_shared::training::Net;

@@ -4,11 +4,14 @@ use super::JointPlanner;
 use super::division::{LINK_DIVISOR, spent, wait_for_tasks};
 use super::length::{FORWARD_PASSES, Length, epoch_passes};
 use crate::build::Build;
-use crate::explore::{Division, NetCandidate};
+use crate::confirm::joint::SearchKind;
 use crate::methods::chain::rounds as chain;
 use crate::methods::embedding;
-use crate::methods::joint::findings::SearchKind;
+use crate::methods::joint::findings::Division;
+use crate::methods::joint::settings::JointSearch;
+use crate::methods::nets::findings::NetCandidate;
 use crate::methods::nets::plan as nets;
+use crate::methods::tournament::settings::Tournament;
 use crate::methods::trials::findings::with_best_trial;
 use crate::methods::trials::plan as trials;
 use crate::plan::draft::Draft;
@@ -81,10 +84,11 @@ impl JointPlanner<'_, '_> {
         };
         let mut shortened = Build {
             images: length.images,
-            joint: None,
-            tournament: None,
+
             ..self.draft.build.clone()
-        };
+        }
+        .without::<JointSearch>()
+        .without::<Tournament>();
         for (hyper, epochs) in [
             (&mut shortened.scratch, length.epochs),
             (&mut shortened.transfer, length.epochs / LINK_DIVISOR),
@@ -94,7 +98,7 @@ impl JointPlanner<'_, '_> {
         }
         let mut inner = Draft::new(&shortened, formats, self.draft.results);
         inner.findings = std::mem::take(&mut self.draft.findings);
-        let ended = chain::plan(&mut inner, |rounds| match &shortened.embedding {
+        let ended = chain::plan(&mut inner, |rounds| match shortened.embedding() {
             Some(search) => embedding::plan::plan(rounds, search),
             None => rounds.sample(),
         });
@@ -192,7 +196,7 @@ impl JointPlanner<'_, '_> {
     fn nets(&mut self) -> Result<Contestant, Pending> {
         let build = self.draft.build;
         let mut of_spec = self.net_of_spec();
-        let Some(((count, length), mut search)) = self.shares.nets.zip(build.search_nets.clone()) else {
+        let Some(((count, length), mut search)) = self.shares.nets.zip(build.search_nets().cloned()) else {
             return of_spec.ok_or(Pending::Waits);
         };
         let (mut candidates, prices): (Vec<NetCandidate>, Vec<f64>) =

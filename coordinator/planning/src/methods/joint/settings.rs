@@ -1,6 +1,7 @@
 //! The settings of a joint search, which joins the searches over formats, nets and hyper-parameters under one budget.
 
 use crate::time_budget::TimeBudget;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::serving::ServingDevice;
 use serde::{Deserialize, Serialize};
 
@@ -48,4 +49,13 @@ impl Default for JointSearch {
             keep_batches: false,
         }
     }
+}
+
+/// On a CPU, larger batches than this take much of a small budget to time, and are hardly faster.
+const CPU_BATCH_PIXELS: u32 = 16 * 64 * 64;
+const CPU_BATCHES: [u32; 2] = [4, 16];
+
+pub(crate) fn cpu_batch(size: Size) -> u32 {
+    let [least, most] = CPU_BATCHES;
+    (CPU_BATCH_PIXELS / size.height.saturating_mul(size.width).max(1)).clamp(least, most)
 }

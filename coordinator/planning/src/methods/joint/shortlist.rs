@@ -4,7 +4,8 @@
 //! has a width in proportion to its pictures. Its costs are predicted from one timed pair of the same kind of net.
 
 use crate::build::Build;
-use crate::search::{NetName, NetSearch, Point};
+use crate::methods::nets::settings::NetSearch;
+use crate::search::{NetName, Point};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
 use imgcalc_shared::training::{InputShape, Net};

@@ -5,12 +5,12 @@ use super::division::Shares;
 use super::shortlist::{Costs, Pair, Shortlist};
 use super::truncated;
 use crate::build::Build;
-use crate::explore::NetCandidate;
+use crate::methods::joint::settings::JointSearch;
+use crate::methods::nets::findings::NetCandidate;
 use crate::methods::nets::plan as nets;
 use crate::plan::Stage;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
-use crate::search::JointSearch;
 use crate::time_budget::References;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::check_shape;
@@ -107,7 +107,7 @@ impl Timings {
         shares: &Shares,
     ) -> Result<(), Pending> {
         let build = draft.build;
-        if let Some(search) = &build.search_nets {
+        if let Some(search) = build.search_nets() {
             let aim = Costs {
                 time_us: self.limit_us * if joint.time.is_some() { AIMED_SHARE } else { 0.5 },
                 pass_seconds: shares.affordable_pass_seconds(build, joint),
@@ -187,7 +187,7 @@ impl Timings {
         pairs: Vec<Pair>,
     ) -> Result<(), Pending> {
         let build = draft.build;
-        let Some(search) = &build.search_nets else {
+        let Some(search) = build.search_nets() else {
             return Ok(());
         };
         // If the build has moved to other hardware meanwhile, the limit is measured there again.

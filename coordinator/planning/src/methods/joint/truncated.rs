@@ -4,11 +4,13 @@
 use super::division::Shares;
 use super::timing::{Timings, inference, limit_us, measure, pass_seconds, shrunk_jpeg, steps, times_us};
 use crate::build::Build;
-use crate::explore::NetCandidate;
+use crate::methods::joint::settings::JointSearch;
+use crate::methods::nets::findings::NetCandidate;
 use crate::methods::nets::plan as nets;
+use crate::methods::nets::settings::NetAlgorithm;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
-use crate::search::{JointSearch, NetAlgorithm, Point};
+use crate::search::Point;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Start;
 use imgcalc_shared::training::Net;
@@ -84,8 +86,7 @@ pub(super) fn candidates(
 fn nets_of(build: &Build, joint: JointSearch) -> Vec<Net> {
     // The other algorithms judge a net by its place in the space, or by its random weights.
     let keeps_order = build
-        .search_nets
-        .as_ref()
+        .search_nets()
         .is_some_and(|search| search.algorithm == NetAlgorithm::Random {});
     if !(keeps_order && joint.time.is_some() && matches!(build.start, Start::File(_))) {
         return Vec::new();

@@ -1,8 +1,8 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
-use crate::methods::tests::{Example, as_of};
+use crate::methods::tests::Example;
+use crate::migration::{Release, as_of};
 use crate::plan::tests::model::resolved;
-use imgcalc_shared::release::Release;
 
 pub(crate) fn examples() -> Vec<Example> {
     let build = resolved("", 200, &["x"]).unwrap();

@@ -19,7 +19,7 @@ impl Work {
             );
         }
         let has_avif = request.terms.is_some_and(|terms| terms.has_avif);
-        let has_whole_files = build.model.as_ref().is_some_and(|setup| setup.model.whole_files);
+        let has_whole_files = build.model().is_some_and(|setup| setup.model.whole_files);
         let mut work = Work::default();
         // The images of each step, the passes over them, and how many of those are AVIF of full size.
         for (images, passes, avif) in [

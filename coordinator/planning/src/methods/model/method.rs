@@ -19,7 +19,7 @@ use imgcalc_shared::task::Task;
 const PASSES_AFTER_CUTOFF: [f64; 2] = [8.0, 5.0];
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.model.as_ref()?)
+    Some(build.model()?)
 }
 
 impl Method for ModelSetup {
@@ -94,22 +94,21 @@ pub(crate) struct AnyModel;
 
 impl Candidates for AnyModel {
     fn can_have(&self, build: &Build, format: Format) -> Option<bool> {
-        let setup = build.model.as_ref()?;
+        let setup = build.model()?;
         Some(format.family() == setup.family() || Some(format.family()) == setup.halved())
     }
 }
 
 impl Costs for AnyModel {
     fn has_shared_test(&self, build: &Build, tasks: &[Planned]) -> bool {
-        let first_tested = build.model.as_ref().map(|setup| setup.first_tested);
+        let first_tested = build.model().map(|setup| setup.first_tested);
         let is_test = |planned: &Planned| matches!(&planned.task, Task::Model(task) if Some(task.images.start) == first_tested);
         tasks.iter().any(is_test)
     }
 
     fn tasks_per_candidate(&self, build: &Build) -> u32 {
         build
-            .model
-            .as_ref()
+            .model()
             .map_or(1, |setup| build.images.train.div_ceil(setup.images_per_task(2)))
     }
 }
@@ -135,7 +134,7 @@ impl Requests for AnyModel {
             request.seeds,
             "a model is not trained, so it has no seeds",
         )?;
-        let Some(setup) = build.model.as_ref().filter(|_| !request.measure.is_plain()) else {
+        let Some(setup) = build.model().filter(|_| !request.measure.is_plain()) else {
             return Ok(());
         };
         let allowed = "needs labels whose names are the model's";
@@ -146,5 +145,12 @@ impl Requests for AnyModel {
             "balanced_accuracy",
             ONLY_MAP,
         )
+    }
+}
+
+impl Build {
+    /// See [`imgcalc_shared::task::ModelTask::gallery`].
+    pub fn gallery_images(&self) -> u32 {
+        self.images.train.min(super::GALLERY_MAX)
     }
 }

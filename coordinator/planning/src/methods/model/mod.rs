@@ -9,16 +9,16 @@
 pub(crate) mod choice;
 pub(crate) mod classes;
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 pub(crate) mod finalists;
 pub(crate) mod forecast;
 pub(crate) mod method;
 pub(crate) mod plan;
 pub(crate) mod runs;
 pub(crate) mod silence;
-pub(crate) mod spec;
 
-use crate::confirm::recall::Protection;
+pub use crate::confirm::model::{Effect, Margin, ModelFindings};
+use crate::confirm::recall::Classes;
 use crate::methods::design::Series;
 use imgcalc_shared::format::{BlockShape, Family, Format, Positions, Quantisation, Sampling, Size, Table};
 use imgcalc_shared::model::Model;
@@ -86,77 +86,8 @@ pub enum Store {
     Input,
 }
 
-/// What only the confirmation of a model has. The field names are part of the public interface.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ModelFindings {
-    #[serde(flatten)]
-    pub model: Model,
-    /// The name of the build, which its package and codebook get.
-    pub package: String,
-    pub assumed: Vec<String>,
-    /// Whether the claim is about accuracy, and not about changed answers.
-    pub labelled: bool,
-    pub unused_labels: Option<String>,
-    /// The number of images on which the finalists were chosen.
-    pub choice_images: u32,
-    /// The share of the tested originals that get the commonest answer.
-    pub commonest: f64,
-    /// The objects that a detector finds in them.
-    pub objects: u64,
-    /// The finalists on the tested images.
-    pub tested: Vec<Effect>,
-    /// Estimates: all candidates on a few images, and those of the searches on the images for choosing. In all estimates,
-    /// ordinary files store what a format does.
-    pub screened: Vec<Effect>,
-    pub searched: Vec<Effect>,
-    /// Files like the originals, at the model's size. `None` if the originals are no larger.
-    pub only_shrunk: Option<Storage>,
-    pub other_margins: Vec<Margin>,
-    /// The bytes of formats and of ordinary files at one distance, by interpolation between searched candidates.
-    pub equal_distance: Option<[f64; 2]>,
-    /// The outputs that are not compared.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unread: Vec<String>,
-    /// Whether the images look like frames of videos.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub are_frames: bool,
-    /// `None` unless its classes are protected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub protection: Option<Protection>,
-}
-
-/// What one way to store images does to the model.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Effect {
-    pub name: Storage,
-    /// Per image.
-    pub bytes: f64,
-    /// How far the outputs move on average, 0 to 1.
-    pub distance: f64,
-    /// The share of the images whose answer changes.
-    pub changed: f64,
-    /// The mean of the images' losses, or with labels the loss of accuracy.
-    pub loss: f64,
-    pub objects_lost: u64,
-    pub objects_gained: u64,
-    /// What a detector would lose with `--loss objects`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub object_loss: Option<f64>,
-    /// The share of the changed answers of which a classifier was less than half sure, if there are any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unsure: Option<f64>,
-}
-
-/// The cheapest candidate for another allowed loss, as an estimate.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Margin {
-    pub lose: f64,
-    #[serde(flatten)]
-    pub choice: Effect,
-}
-
 /// The answers to one tested image.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ImageAnswers {
     pub image: u32,
     pub before: ModelAnswer,
@@ -166,6 +97,33 @@ pub struct ImageAnswers {
     pub loss: f64,
     /// Before and after, for a few images.
     pub sketches: Option<[Sketch; 2]>,
+}
+
+impl Classes for ModelSetup {
+    fn model(&self) -> &Model {
+        &self.model
+    }
+
+    fn last_class(&self) -> u16 {
+        let classes = if self.names.is_empty() {
+            self.width as usize
+        } else {
+            self.names.len()
+        };
+        classes.saturating_sub(1) as u16 + u16::from(self.is_yes_or_no())
+    }
+
+    fn counted_class(&self, class: u16) -> String {
+        if self.is_yes_or_no() && class == 1 {
+            format!("not {}", self.class(0))
+        } else {
+            self.class(class)
+        }
+    }
+
+    fn is_yes_or_no(&self) -> bool {
+        self.model.is_yes_or_no(self.width as usize)
+    }
 }
 
 impl ModelSetup {
@@ -216,30 +174,6 @@ impl ModelSetup {
     pub fn described(&self) -> String {
         let title = self.title.as_deref().unwrap_or(self.model.kind.name());
         format!("{title} (BLAKE3 {})", self.model.digest.short())
-    }
-
-    /// See [`Model::is_yes_or_no`].
-    pub fn is_yes_or_no(&self) -> bool {
-        self.model.is_yes_or_no(self.width as usize)
-    }
-
-    /// The highest of the classes of [`Model::classes_in`], as far as they are known.
-    pub fn last_class(&self) -> u16 {
-        let classes = if self.names.is_empty() {
-            self.width as usize
-        } else {
-            self.names.len()
-        };
-        classes.saturating_sub(1) as u16 + u16::from(self.is_yes_or_no())
-    }
-
-    /// The name of one of those.
-    pub fn counted_class(&self, class: u16) -> String {
-        if self.is_yes_or_no() && class == 1 {
-            format!("not {}", self.class(0))
-        } else {
-            self.class(class)
-        }
     }
 
     /// The name of a class, or else its number.

@@ -11,7 +11,6 @@ use crate::methods::model::{Effect, ImageAnswers, ModelFindings, choice};
 use crate::plan::confirm::judge::OfModel;
 use crate::plan::confirm::{Confirming, Finalists, Nets, Sides};
 use crate::plan::pending::{Pending, all};
-use crate::released::verdicts as released;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
@@ -31,6 +30,9 @@ impl Confirming<'_, '_> {
             .map_or(model.stored_size(), |source| model.storing_files(source).1)
     }
 }
+
+/// Replaces the test of the finalists.
+pub(crate) struct OtherTest(pub(crate) fn(&FinalistRuns) -> super::finalists::Verdicts);
 
 pub(crate) fn plan(runner: &mut Runner) -> Result<(), Pending> {
     let setup = runner.setup;
@@ -83,11 +85,11 @@ pub(crate) fn plan(runner: &mut Runner) -> Result<(), Pending> {
         choosing: &choosing,
         tested: &tested,
     };
-    let verdicts = if request.proves_repairs() {
+    let verdicts = if let Some(OtherTest(test)) = request.detours.replacement() {
+        test(&trial)
+    } else {
         order.sort_by_cached_key(|&finalist| trial.is_weak(finalist));
         trial.test(&order)
-    } else {
-        released::verdicts(&trial)
     };
     let typical_file = runner.confirming.typical_file(&setup.model);
     let found = runner
@@ -228,8 +230,8 @@ fn equal_distance(searched: &[Effect], wanted: f64) -> Option<[f64; 2]> {
     EqualAccuracy::of(sides, -wanted.ln()).map(|equal| [equal.format_bytes, equal.rival_bytes])
 }
 
-#[derive(Clone, Debug, PartialEq)]
-struct ModelAnswers(Vec<ImageAnswers>);
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct ModelAnswers(Vec<ImageAnswers>);
 
 impl Findings {
     /// A model's answers to the tested images, as originals and in [`Confirmation::featured`].

@@ -3,6 +3,7 @@
 use crate::confirm::paired::Score;
 use crate::confirm::recall::{ClassRule, Loss};
 use crate::confirm::{Confirm, mean};
+use crate::detours::PlanStep;
 use crate::methods::model::{Effect, ImageAnswers, ModelSetup, PROBED_IMAGES};
 use crate::plan::confirm::Confirming;
 use crate::plan::pending::{Pending, all};
@@ -40,12 +41,8 @@ pub(crate) struct Run<'a> {
 }
 
 impl<'a> Runner<'_, '_, 'a> {
-    /// See [`crate::confirm::Reference::has_details`].
     pub(super) fn has_details(&self) -> bool {
-        self.confirming
-            .request
-            .terms
-            .is_some_and(|terms| terms.has_details)
+        self.confirming.request.detours.keeps(PlanStep::Details)
     }
 
     fn is_by_class(&self) -> bool {
@@ -93,7 +90,13 @@ impl<'a> Runner<'_, '_, 'a> {
             .setup
             .faster
             .as_ref()
-            .is_some_and(|own| own.is_measured && !own.students.is_empty());
+            .is_some_and(|own| !own.students.is_empty())
+            && self
+                .confirming
+                .draft
+                .build
+                .detours
+                .keeps(PlanStep::MeasuredStudents);
         let runs_model = matches!(
             step,
             ModelStep::Faster(FasterStep::TeachScaled(_) | FasterStep::Compare { .. })

@@ -1,10 +1,10 @@
 //! The builds that [the tests of all methods](crate::methods::tests) run.
 
-use crate::methods::tests::{Example, as_of};
-use crate::plan::testing::over_nets;
+use crate::methods::nets::settings::NetAlgorithm;
+use crate::methods::tests::Example;
+use crate::migration::{Release, as_of};
 use crate::plan::tests::budget::{confirmed, with_short_chain};
-use crate::search::NetAlgorithm;
-use imgcalc_shared::release::Release;
+use crate::testing::over_nets;
 
 pub(crate) fn examples() -> Vec<Example> {
     let build = |algorithm| with_short_chain(over_nets(algorithm));

@@ -1,7 +1,8 @@
 //! The state and results of a search over nets.
 
 use crate::findings::Findings;
-use crate::search::{Budget, NetAlgorithm, Point, Reason};
+use crate::methods::nets::settings::{NetAlgorithm, Reason};
+use crate::search::{Budget, Point};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{EpochPoint, Proxies, TaskId};
@@ -262,7 +263,7 @@ impl Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::NetScore;
+    use crate::methods::nets::settings::NetScore;
     use imgcalc_shared::training::ResnetStage;
 
     /// A candidate with an inference time, a rank if it was chosen, and an accuracy if it was trained.

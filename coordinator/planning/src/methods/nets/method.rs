@@ -14,14 +14,14 @@ use crate::plan::{Plan, Stage};
 use imgcalc_shared::profile::InferenceTime;
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.search_nets.as_ref()?)
+    Some(build.search_nets()?)
 }
 
 impl Build {
     /// The search over nets with its current budget.
     pub fn net_search(&self) -> Option<NetSearch> {
-        let mut search = self.search_nets.clone()?;
-        if self.search_hyper.is_none() {
+        let mut search = self.search_nets().cloned()?;
+        if self.search_hyper().is_none() {
             search.budget = self.raised(search.budget);
         }
         Some(search)
@@ -45,6 +45,8 @@ impl Method for NetSearch {
         let budget = build.net_search().map_or(self.budget, |search| search.budget);
         let counts_hours = budget.wall_hours.or(budget.gpu_hours).is_some();
         MethodFacts {
+            time: self.time.map(|time| ("search.nets.time", time)),
+            changes_net: true,
             stage_in_rounds: (!counts_hours).then_some(Stage::Nets),
             ..MethodFacts::USUAL
         }
@@ -65,7 +67,11 @@ impl Costs for NetSearch {
     }
 
     fn adapt(&self, build: &mut Build, run: DryRun) {
-        if let Some(search) = build.search_nets.as_mut().filter(|_| run == DryRun::Rehearsal) {
+        if let Some(search) = build
+            .settings
+            .get_mut::<NetSearch>()
+            .filter(|_| run == DryRun::Rehearsal)
+        {
             search.time = None;
         }
     }
@@ -79,7 +85,7 @@ impl Requests for NetSearch {
             .draft
             .findings
             .nets()
-            .filter(|_| build.joint.is_none())
+            .filter(|_| build.joint().is_none())
             .cloned()
         else {
             return;

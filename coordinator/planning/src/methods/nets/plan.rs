@@ -2,14 +2,15 @@
 //! untrained or after a training with shared weights. Then some of them are trained.
 
 use crate::build::Build;
-use crate::explore::{NetCandidate, NetSearchFacts};
 use crate::methods::formats::nothing_learned;
 use crate::methods::formats::searched_format::searched_format;
+use crate::methods::nets::findings::{NetCandidate, NetSearchFacts};
+use crate::methods::nets::settings::{CandidateFacts, Chosen, NetSearch, Reason};
 use crate::performance::is_better_than_guessing;
 use crate::plan::draft::Draft;
 use crate::plan::pending::{Pending, wait_until};
 use crate::plan::{Ended, Results, Stage, profile};
-use crate::search::{CandidateFacts, Chosen, NetSearch, Point, Reason, Spent};
+use crate::search::{Point, Spent};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::facts;
 use imgcalc_shared::profile::InferenceTime;

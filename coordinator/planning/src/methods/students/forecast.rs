@@ -1,6 +1,6 @@
 //! The work of a search for a faster model. A student's training is cut to fit a time.
 
-use super::{Faster, LEGS, TRANSFER_SHARE, TRIAL_SHARE};
+use super::{Faster, LEGS};
 use crate::build::Build;
 use crate::confirm::Confirm;
 use crate::methods::model;
@@ -14,8 +14,7 @@ impl Work {
     /// About how often a search for a faster model runs it on an image.
     pub fn runs_for_speed(build: &Build, request: &Confirm) -> f64 {
         let taught = build
-            .model
-            .as_ref()
+            .model()
             .filter(|setup| setup.faster.as_ref().is_some_and(|own| !own.students.is_empty()))
             .map_or(0, |setup| setup.first_tested);
         f64::from(taught)
@@ -25,24 +24,10 @@ impl Work {
 }
 
 pub(super) fn training_work(build: &Build, faster: &Faster, task: &TrainTask) -> Work {
-    let share = if faster.is_measured {
-        // A leg's number is its seed.
-        LEGS.get(task.hyper.seed as usize)
-            .map_or(0.0, |(share, _)| *share)
-    } else {
-        let learned = build
-            .model
-            .as_ref()
-            .map_or(1, |setup| setup.learned_images(build.images.train));
-        task.range.map_or(TRANSFER_SHARE, |range| {
-            if range.after == 0 {
-                TRIAL_SHARE
-            } else {
-                let epochs = f64::from(range.until - range.after) / f64::from(task.hyper.epochs);
-                epochs * f64::from(task.images.train) / f64::from(learned)
-            }
-        })
-    };
+    // A leg's number is its seed.
+    let share = LEGS
+        .get(task.hyper.seed as usize)
+        .map_or(0.0, |(share, _)| *share);
     Work::of_passes(build, share * faster.seconds / faster.model_seconds, 0.0)
 }
 
@@ -84,8 +69,7 @@ fn students_at_most(rest: &Unplanned, faster: &Faster) -> f64 {
     }
     let images = Subset {
         train: build
-            .model
-            .as_ref()
+            .model()
             .map_or(0, |setup| setup.learned_images(build.images.train)),
         validation: 0,
         test: 0,

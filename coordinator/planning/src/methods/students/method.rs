@@ -4,19 +4,23 @@ use super::{Faster, forecast, search};
 use crate::build::{Amendment, Build};
 use crate::confirm::{Confirm, Goal};
 use crate::methods::model::method::{AnyModel, confirm_with};
+use crate::methods::model::runs::Runner;
 use crate::plan::confirm::Confirming;
 use crate::plan::draft::Draft;
 use crate::plan::forecast::unplanned::{SecondsAhead, Unplanned};
 use crate::plan::method::{Candidates, Costs, Method, MethodFacts, Requests, Subject};
 use crate::plan::pending::Pending;
 use crate::plan::{Planned, Prices, Stage, Work};
-use crate::released;
 use imgcalc_shared::field::{FieldError, ensure};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FasterStep, ModelStep, Task, TrainTask};
 
 /// After a cutoff, about how often the model still runs on each image for choosing, and on each tested image.
 const PASSES_AFTER_CUTOFF: [f64; 2] = [2.0, 3.0];
+
+/// Replaces the search for students.
+pub(crate) struct OtherSearch(
+    pub(crate) for<'a> fn(&mut Runner<'_, '_, 'a>, &'a Faster) -> Result<(), Pending>,
+);
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
     Some(build.faster()?)
@@ -25,7 +29,7 @@ pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
 impl Build {
     /// Its search for a faster model, if it is one.
     pub fn faster(&self) -> Option<&Faster> {
-        self.model.as_ref()?.faster.as_ref()
+        self.model()?.faster.as_ref()
     }
 }
 
@@ -40,18 +44,10 @@ impl Method for Faster {
 
     fn confirm<'a>(&'a self, confirming: &mut Confirming<'_, 'a>) -> Result<(), Pending> {
         let build = confirming.draft.build;
-        let setup = build
-            .model
-            .as_ref()
-            .expect("these settings are a part of the model's");
+        let setup = build.model().expect("these settings are a part of the model's");
+        let OtherSearch(search) = build.detours.replacement().unwrap_or(&OtherSearch(search::plan));
         confirm_with(confirming, setup, PASSES_AFTER_CUTOFF, |runner| {
-            if !self.is_measured {
-                released::students::plan(runner, self)
-            } else if build.search_rules() < Release::V0_5 {
-                released::students::plan_in_rounds(runner, self)
-            } else {
-                search::plan(runner, self)
-            }
+            search(runner, self)
         })
     }
 

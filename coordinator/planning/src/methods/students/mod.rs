@@ -10,7 +10,7 @@
 
 pub(crate) mod estimate;
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 mod forecast;
 pub(crate) mod method;
 pub mod predict;
@@ -19,7 +19,6 @@ pub(crate) mod proof;
 pub(crate) mod recipe;
 pub(crate) mod sample;
 pub(crate) mod search;
-pub(crate) mod spec;
 
 use crate::confirm::cascade::WORTHWHILE;
 use crate::confirm::recall::{ClassCheck, Protection, Recall};
@@ -42,12 +41,6 @@ const TUNING_RATE: f64 = 5e-5;
 const MOBILE_TUNING_RATE: f64 = 3e-4;
 /// Small nets learn at this multiple of their rate, because their legs are short.
 const SMALL_RATE_FACTOR: f64 = 2.0;
-/// In builds from before version 0.4.0, students are divided into so many buckets of inference time. The best of each uses its whole budget.
-pub(crate) const BUCKETS: usize = 4;
-/// The others stop after this share of theirs.
-pub(crate) const TRIAL_SHARE: f64 = 0.125;
-/// The share for a student that starts from the weights of one with larger pictures.
-pub(crate) const TRANSFER_SHARE: f64 = 0.3;
 /// Converting a user's files is worth its trouble only if that makes the cascade so many times as fast again.
 pub(crate) const CONVERTING_PAYS: f64 = 1.5;
 
@@ -310,14 +303,10 @@ impl Faster {
 
     /// The most time that all trainings take together.
     pub fn training_seconds(&self) -> f64 {
-        if self.is_measured {
-            let shares = LEGS
-                .iter()
-                .map(|&(share, most)| share * self.students.len().min(most) as f64);
-            return self.seconds * shares.sum::<f64>();
-        }
-        let buckets = self.students.len().min(BUCKETS) as f64;
-        self.seconds * (self.students.len() as f64 * TRIAL_SHARE + buckets * (1.0 + TRANSFER_SHARE))
+        let shares = LEGS
+            .iter()
+            .map(|&(share, most)| share * self.students.len().min(most) as f64);
+        self.seconds * shares.sum::<f64>()
     }
 }
 

@@ -95,8 +95,7 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     }
 }
 
-/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, with deferred answers, and
-/// before version 0.5.0 with watched classes.
+/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, and with deferred answers.
 fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
     let spares = |cascade: &Candidate| sample.spares_classes(cascade, Path::Source);
     let mut found = Vec::new();
@@ -108,14 +107,8 @@ fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
             break;
         }
         found.extend(all[..all.partition_point(spares)].last().cloned());
-        // The sequence has no watched classes, so its proofs must do without.
-        let lost = sample.lost(lowest, Path::Source);
-        if sample
-            .rule
-            .as_ref()
-            .is_some_and(|rule| rule.is_released && rule.only_guard_objects(&lost))
-        {
-            found.extend(sample.watching(lowest, Path::Source, &BTreeSet::new()));
+        if let Some(other) = sample.other_proof {
+            found.extend((other.further)(sample, lowest));
         }
         steps = sample.deferring(lowest, Path::Source, 1);
     }
@@ -154,6 +147,16 @@ fn within(
         .collect()
 }
 
+/// Replaces the guard's part in choosing and testing cascades.
+#[derive(Debug)]
+pub(crate) struct OtherProof {
+    /// One more candidate for a cascade that does not spare the classes.
+    pub(crate) further: fn(&Sample, &Candidate) -> Option<Candidate>,
+    pub(crate) prove: for<'a> fn(Proof<'a>, &[Candidate]) -> Proof<'a>,
+    pub(crate) classes: fn(&Proof, &Candidate) -> Option<ClassCheck>,
+    pub(crate) protection: fn(&Proof) -> Option<Protection>,
+}
+
 /// The tests on the unseen images.
 pub(crate) struct Proof<'a> {
     pub(crate) sample: &'a Sample,
@@ -161,7 +164,7 @@ pub(crate) struct Proof<'a> {
     /// The candidates that hold on source files, and on both paths.
     pub(crate) on_source: Vec<Candidate>,
     pub(crate) on_both: Vec<Candidate>,
-    /// The tests that have given those two; none before version 0.5.0.
+    /// The tests that have given those two.
     pub(crate) guards: Vec<(Cascades<'a>, Guarded<Candidate>)>,
 }
 
@@ -250,8 +253,8 @@ impl<'a> Proof<'a> {
             on_both: Vec::new(),
             guards: Vec::new(),
         };
-        if !request.proves_repairs() {
-            return untested.with_released_rule(candidates);
+        if let Some(other) = sample.other_proof {
+            return (other.prove)(untested, candidates);
         }
         let risks =
             Risks::of_thresholds(sample.lasts.len(), sample.rule.is_some()).shared(sample.sequences());
@@ -285,8 +288,7 @@ impl<'a> Proof<'a> {
     /// Counted on source files. `path` says which of the tests has proved the cascade.
     pub(crate) fn classes(&self, cascade: &Candidate, path: Path) -> Option<ClassCheck> {
         let Some((trial, guarded)) = self.guards.get(usize::from(path == Path::Converted)) else {
-            let lost = self.sample.lost(cascade, Path::Source);
-            return Some(self.sample.rule.as_ref()?.released_check(&lost, self.z()));
+            return (self.sample.other_proof?.classes)(self, cascade);
         };
         guarded.check(trial, trial.images()?, cascade)
     }
@@ -295,7 +297,7 @@ impl<'a> Proof<'a> {
     pub(crate) fn protection(&self, chosen: Option<(&Candidate, Path)>) -> Option<Protection> {
         let (cascade, path) = chosen.unzip();
         let Some((trial, guarded)) = self.guards.get(usize::from(path == Some(Path::Converted))) else {
-            return Some(self.sample.rule.as_ref()?.released_protection());
+            return (self.sample.other_proof?.protection)(self);
         };
         guarded.protection(trial, trial.images()?, cascade)
     }

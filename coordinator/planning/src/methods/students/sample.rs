@@ -38,6 +38,7 @@ pub(crate) struct Sample {
     pub(crate) has_fine_thresholds: bool,
     /// See [`Sample::hoped_risk`]; `None` unless the images have labels.
     pub(crate) changes_per_risk: Option<f64>,
+    pub(crate) other_proof: Option<&'static super::proof::OtherProof>,
 }
 
 #[derive(Clone)]

@@ -1,6 +1,6 @@
 //! Compares a method's plans, forecasts and answers with the digests in its `recorded.txt`.
 //!
-//! A stored build finds its results by planning the same tasks again. So the plans of a released method must never change.
+//! A change of these plans makes unfinished builds repeat work, and keeps the migration from finding the results of finished ones.
 //! `IMGCALC_RECORD_PLANS=1` writes the files, for a new method or a new example.
 
 use super::Example;
@@ -26,7 +26,7 @@ pub(crate) fn check(method: &str, examples: &[Example]) {
         lines.map(|line| format!("{}, {line}\n", example.name))
     });
     let text = String::from_iter(lines);
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/methods/{method}/recorded.txt"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/{method}/recorded.txt"));
     if std::env::var_os("IMGCALC_RECORD_PLANS").is_some() {
         std::fs::write(&path, &text).unwrap();
     }
@@ -133,7 +133,7 @@ fn amendments(run: &Run, last: &Plan) -> Vec<Amendment> {
         .tasks
         .iter()
         .filter(|planned| matches!(planned.task, Task::Train(_)));
-    let repeated = trainings.rfind(|planned| planned.stage <= Stage::Confirm && run.build.model.is_none());
+    let repeated = trainings.rfind(|planned| planned.stage <= Stage::Confirm && run.build.model().is_none());
     all.extend(repeated.map(|planned| Amendment::Repeat {
         training: planned.id,
         nets: vec![(Storage::Format(format), 1)],

@@ -5,12 +5,12 @@
 
 use super::TournamentPlanner;
 use super::entrant::Entrant;
-use super::findings::EarlyEnd;
 use super::noise::{margin, standard_error};
 use super::pool::{Slot, filling};
 use super::recipe::{Piece, Style};
 use super::rounds::Halt;
 use super::rungs::THOROUGH_STEP_FACTOR;
+use crate::confirm::standings::EarlyEnd;
 use crate::search::{
     Algorithm, Budget, Decision, Domain, Epochs, Event, Parameters, Point, Search, TrialId, Value,
 };

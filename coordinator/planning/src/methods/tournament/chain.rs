@@ -8,16 +8,16 @@
 //!
 //! All scores use validation images that the winner has not been trained on.
 
-pub(super) mod effort;
+pub(crate) mod effort;
 pub(super) mod line;
 mod loss;
 
 use super::TournamentPlanner;
 use super::entrant::{Lineage, Role};
-use super::findings::Link;
 use super::recipe::Piece;
 use super::rounds::Halt;
 use super::sizing::median;
+use crate::confirm::standings::Link;
 use crate::methods::joint::timing::shrunk_jpeg;
 use crate::plan::Stage;
 use crate::plan::confirm::finalists_timing;

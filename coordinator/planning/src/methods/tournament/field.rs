@@ -219,7 +219,7 @@ impl TournamentPlanner<'_, '_> {
     /// Enters about so many nets of `[search.nets]` that suit both budgets, and the one that may get the largest pictures.
     pub(super) fn enter_untrained(&mut self, count: usize) -> Result<Vec<usize>, Halt> {
         let build = self.draft.build;
-        let Some(search) = &build.search_nets else {
+        let Some(search) = build.search_nets() else {
             return Ok(Vec::new());
         };
         let ladder = self.timings.ladder.clone();

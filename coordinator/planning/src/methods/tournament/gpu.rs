@@ -31,7 +31,7 @@ const TEAM_START_FACTOR: f64 = 3.0;
 /// Each of them must also keep this share of its speed, which it does not if they wait for the decoding.
 const TEAM_EFFICIENCY_MIN: f64 = 0.5;
 
-pub(super) fn has_gpu(build: &Build) -> bool {
+pub(crate) fn has_gpu(build: &Build) -> bool {
     class_has_gpu(&build.hardware)
 }
 

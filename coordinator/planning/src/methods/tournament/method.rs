@@ -7,9 +7,11 @@ use crate::budget::CutScope;
 use crate::build::{Amendment, Build};
 use crate::confirm::Confirm;
 use crate::confirm::result::{Confirmation, Contender, Winner};
+use crate::confirm::standings::Standings;
+use crate::findings::Findings;
 use crate::methods::joint::FinalTest;
 use crate::methods::joint::method::refuse_without_budget;
-use crate::methods::joint::spec::cpu_batch;
+use crate::methods::joint::settings::cpu_batch;
 use crate::plan::confirm::Confirming;
 use crate::plan::draft::Draft;
 use crate::plan::forecast::unplanned::{SecondsAhead, Unplanned};
@@ -20,19 +22,21 @@ use crate::plan::work::FORWARD_SHARE;
 use crate::plan::{Prices, profile};
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{Family, Format};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::serving::{Serving, ServingDevice};
 use imgcalc_shared::task::TrainTask;
 use imgcalc_shared::training::Tuning;
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.tournament.as_ref()?)
+    Some(build.tournament()?)
 }
 
 impl Method for Tournament {
     fn plan(&self, draft: &mut Draft) -> Result<(), Pending> {
         let build = draft.build;
-        let (tournament, joint) = build.tournament.as_ref().zip(build.joint).ok_or(Pending::Waits)?;
+        let (tournament, joint) = build
+            .tournament()
+            .zip(build.joint().copied())
+            .ok_or(Pending::Waits)?;
         refuse_without_budget(draft, joint);
         profile::plan(draft)?;
         let trained = super::plan(draft, tournament, joint);
@@ -79,12 +83,12 @@ impl Method for Tournament {
             ServingDevice::Cpu
         };
         MethodFacts {
-            release: Release::V0_6.max(Release::V0_7.when(self.gpu_serving.is_some())),
             has_baselines: false,
             divides_budget: true,
+            deploys_from_links: false,
             keeps_answer: true,
             times_nets: true,
-            serving: self.gpu_serving.or(build.joint.map(|joint| Serving {
+            serving: self.gpu_serving.or(build.joint().map(|joint| Serving {
                 device: joint.serve_on.unwrap_or(own_device),
                 cores: joint.serve_cores.unwrap_or(1),
                 batch: build.batch.min(Serving::BATCH_MAX),
@@ -214,12 +218,23 @@ impl Costs for Tournament {
 
 impl Requests for Tournament {
     fn unfit(&self, build: &Build, amendment: &Amendment) -> Option<String> {
-        build.joint?.unfit(build, amendment)
+        build.joint()?.unfit(build, amendment)
     }
 
     fn check_confirmation(&self, build: &Build, request: &Confirm) -> Result<(), FieldError> {
         build
-            .joint
+            .joint()
             .map_or(Ok(()), |joint| joint.check_confirmation(build, request))
+    }
+}
+
+impl Findings {
+    /// `None` unless the build is a tournament that has timed its reference.
+    pub fn standings(&self) -> Option<&Standings> {
+        let joint = self.confirmation.as_ref().and_then(|found| found.joint.as_ref());
+        // The test has timed the winner again.
+        joint
+            .and_then(|joint| joint.tournament.as_ref())
+            .or(self.own.get())
     }
 }

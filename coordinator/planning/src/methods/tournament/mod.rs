@@ -9,22 +9,21 @@
 //! attempt shortens the later trainings, and no result changes a task that was planned.
 
 mod branches;
-mod chain;
+pub(crate) mod chain;
 mod entrant;
 #[cfg(test)]
-pub(super) mod examples;
+pub(crate) mod examples;
 mod few_images;
 mod field;
 mod finals;
-pub mod findings;
 mod first_answer;
-mod gpu;
+pub(crate) mod gpu;
 pub(crate) mod method;
 mod noise;
 mod pool;
 mod previous;
 mod purse;
-mod recipe;
+pub(crate) mod recipe;
 mod report;
 mod rounds;
 mod rungs;
@@ -42,12 +41,13 @@ mod variant;
 
 use crate::budget::NEW_DIVISION_FACTOR;
 use crate::confirm::Confirm;
+use crate::confirm::standings::EarlyEnd;
+use crate::methods::joint::settings::JointSearch;
 use crate::plan::draft::Draft;
 use crate::plan::pending::Pending;
-use crate::search::{History, JointSearch};
+use crate::search::History;
 use chain::Chain;
 use entrant::{Entrant, Training};
-use findings::EarlyEnd;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{TaskId, Teaching};

@@ -38,7 +38,7 @@ impl Purse {
             grants,
             current: 0,
             spent: Vec::new(),
-            billed_workers: build.tournament.as_ref().map_or(1, |own| own.node.billed_workers),
+            billed_workers: build.tournament().map_or(1, |own| own.node.billed_workers),
         })
     }
 

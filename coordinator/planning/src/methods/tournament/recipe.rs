@@ -45,6 +45,20 @@ pub(super) const STEPS_MIN: u32 = 4;
 /// The images that stay in memory, in MiB. That is 7,000 pictures of 224×224 pixels.
 const WINDOW_MIB: u32 = 2_048;
 
+#[cfg(test)]
+thread_local! {
+    /// Stands for a later release that has changed a constant.
+    pub(crate) static OTHER_DECAY: std::cell::Cell<Option<f64>> = const { std::cell::Cell::new(None) };
+}
+
+fn weight_decay() -> f64 {
+    #[cfg(test)]
+    if let Some(other) = OTHER_DECAY.get() {
+        return other;
+    }
+    WEIGHT_DECAY
+}
+
 /// How a net is trained. Which suits a pretrained one depends on how much the images resemble those that it knows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Style {
@@ -268,7 +282,7 @@ impl TournamentPlanner<'_, '_> {
                 rate
             };
             hyper.optimizer = Optimizer::AdamW;
-            hyper.weight_decay = WEIGHT_DECAY;
+            hyper.weight_decay = weight_decay();
         }
         hyper.learning_rate *= entrant.rate_share;
         if self.has_gpu_recipe() {

@@ -2,14 +2,17 @@
 
 use super::TournamentPlanner;
 use super::entrant::{Entrant, Role, Training};
-use super::findings::{BranchSettings, DeployableNet, EarlyEnd, PreviousUse, Standing, Standings, Unspent};
 use super::gpu::has_gpu;
 use super::recipe::Style;
 use super::variant::Origin;
 use crate::build::Build;
+use crate::confirm::joint::JointFindings;
 use crate::confirm::recipe::{Recipe, Recipes};
+use crate::confirm::standings::{
+    BranchSettings, DeployableNet, EarlyEnd, PreviousUse, Standing, Standings, Unspent,
+};
 use crate::findings::BestSoFar;
-use crate::methods::joint::findings::{Division, JointFindings};
+use crate::methods::joint::findings::Division;
 use crate::methods::joint::{self, FinalTest};
 use crate::performance::is_better_than_guessing;
 use imgcalc_shared::format::{Format, Size};

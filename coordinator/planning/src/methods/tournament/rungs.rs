@@ -243,8 +243,7 @@ impl TournamentPlanner<'_, '_> {
         let most_untrained = self
             .draft
             .build
-            .search_nets
-            .as_ref()
+            .search_nets()
             .map_or(0, |search| search.trainings() as usize);
         let mut untrained = 0;
         headless.retain(|&at| {

@@ -8,12 +8,12 @@
 mod tasks;
 
 use super::TournamentPlanner;
-use super::findings::{TeacherResult, UnlabelledUse};
 use super::gpu::has_gpu;
 use super::noise::standard_error;
 use super::recipe::{Piece, STEPS_MIN};
 use super::rounds::Halt;
 use super::settings::DINO_TITLE;
+use crate::confirm::standings::{TeacherResult, UnlabelledUse};
 use crate::plan::prices::encoding;
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::format::Size;

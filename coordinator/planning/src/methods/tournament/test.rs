@@ -2,10 +2,10 @@
 
 use super::TournamentPlanner;
 use super::entrant::Training;
-use super::findings::Link;
 use super::gpu::has_gpu;
 use super::rounds::Halt;
 use crate::confirm::Confirm;
+use crate::confirm::standings::Link;
 use crate::plan::confirm::Confirming;
 use crate::plan::pending::Pending;
 use crate::plan::prices::{coding, encoding};

@@ -3,9 +3,9 @@
 use crate::budget::Limit;
 use crate::build::Build;
 use crate::plan::prices::file_coding;
-use crate::plan::testing::outcome;
 use crate::spec::testing::surroundings;
 use crate::spec::{Spec, Surroundings};
+use crate::testing::outcome;
 use imgcalc_shared::dataset::{Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::WeightsFacts;

@@ -9,9 +9,9 @@ use super::testing::{DETECTOR, QUARTER, build, inference_time, run};
 use crate::budget::{CutScope, Limit, Spending};
 use crate::build::{Amendment, Build, TimedOn};
 use crate::confirm::result::Winner;
+use crate::methods::tournament::settings::Tournament;
 use crate::plan::rehearsal::{end, took};
 use crate::plan::{Ended, Plan, Planned, Readiness, Ruling, Situation, Stage, plan};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{MirrorLoss, Outcome, Start, Storage, Task, TaskId, TrainTask};
 use imgcalc_shared::training::{Net, Tuning, WholeNet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -450,29 +450,22 @@ fn a_spec_continues_its_stored_build_with_that_builds_planner_and_shelf() {
         |more: &str, shelf: &[WholeNet]| build(&format!("{QUARTER}\n{more}"), shelf, Some(600.0)).unwrap();
     let continued = |mut build: Build, stored: &Build| {
         let place = build.identify_among(&[stored], TimedOn::AnyOf(&["cpu"]));
-        place.map(|_| build.tournament)
+        place.map(|_| build.tournament().cloned())
     };
     let some = &WholeNet::SHELF[3..];
     let fresh = resolved("", &WholeNet::SHELF);
-    let sequential = Build {
-        tournament: None,
-        ..fresh.clone()
-    };
-    assert_eq!(
-        (fresh.release(), sequential.release()),
-        (Release::V0_6, Release::V0_5)
-    );
+    let sequential = fresh.clone().without::<Tournament>();
     assert_eq!(continued(fresh.clone(), &sequential), Some(None));
     let offline = resolved("", some);
     assert_eq!(
         continued(fresh.clone(), &offline),
-        Some(offline.tournament.clone())
+        Some(offline.tournament().cloned())
     );
     assert_eq!(continued(resolved("search.shelf = []", some), &fresh), None);
 
     let own_trials = "[search.hyper]\nalgorithm = { name = 'random' }\nbudget = { epochs = 9 }\nparameters.momentum = { linear = [0.5, 0.9] }";
     for more in ["method = 'embedding_and_chain'", own_trials] {
-        assert_eq!(resolved(more, some).tournament, None, "{more}");
+        assert_eq!(resolved(more, some).tournament(), None, "{more}");
     }
 }
 

@@ -3,9 +3,10 @@
 use super::settings::at_point;
 use crate::build::Build;
 use crate::findings::Findings;
+use crate::methods::trials::settings::HyperSearch;
 use crate::performance::is_better_than_guessing;
 use crate::search::{
-    Algorithm, Budget, Chapter, End, Epochs, HyperSearch, Parameters, Point, Trial, TrialId, Unfolded, levels,
+    Algorithm, Budget, Chapter, End, Epochs, Parameters, Point, Trial, TrialId, Unfolded, levels,
 };
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::Format;
@@ -134,7 +135,7 @@ pub struct TrialContext {
 }
 
 /// A search with its full history.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SearchFound {
     /// The summary for users.
     pub facts: SearchFacts,

@@ -5,20 +5,20 @@ use super::{TRIALS_GUESSED, forecast, plan};
 use crate::build::{Amendment, Build};
 use crate::plan::draft::Draft;
 use crate::plan::forecast::unplanned::{SecondsAhead, Unplanned};
-use crate::plan::method::{Costs, Method};
+use crate::plan::method::{Costs, Method, MethodFacts};
 use crate::plan::pending::Pending;
 use crate::plan::rehearsal::DryRun;
 use crate::plan::{Plan, Stage};
 use crate::search::{Algorithm, Slots};
 
 pub(crate) fn of(build: &Build) -> Option<&dyn Method> {
-    Some(build.search_hyper.as_ref()?)
+    Some(build.search_hyper()?)
 }
 
 impl Build {
     /// The number of concurrent trials in the hyper-parameter search, and how it has changed over time.
     pub fn search_slots(&self) -> Option<Slots> {
-        let mut slots = Slots::new(self.search_hyper.as_ref()?.parallel.into());
+        let mut slots = Slots::new(self.search_hyper()?.parallel.into());
         for amendment in &self.amendments {
             if let Amendment::Slots { slots: now, after } = amendment {
                 slots.raise(*after, (*now).into());
@@ -29,7 +29,7 @@ impl Build {
 
     /// The search over hyper-parameters with its current budget and number of parallel trials.
     pub fn hyper_search(&self) -> Option<HyperSearch> {
-        let mut search = self.search_hyper.clone()?;
+        let mut search = self.search_hyper().cloned()?;
         search.search.budget = self.raised(search.search.budget);
         let slots = self.search_slots().map_or(0, |slots| slots.now());
         search.parallel = u16::try_from(slots).unwrap_or(u16::MAX);
@@ -50,6 +50,13 @@ impl Method for HyperSearch {
         }
     }
 
+    fn facts(&self, _build: &Build) -> MethodFacts {
+        MethodFacts {
+            time: self.time.map(|time| ("search.hyper.time", time)),
+            ..MethodFacts::USUAL
+        }
+    }
+
     fn costs(&self) -> &dyn Costs {
         self
     }
@@ -62,7 +69,7 @@ impl Costs for HyperSearch {
 
     fn adapt(&self, build: &mut Build, run: DryRun) {
         let workers = build.workers() as u16;
-        let Some(trials) = &mut build.search_hyper else {
+        let Some(trials) = build.settings.get_mut::<HyperSearch>() else {
             return;
         };
         let search = &mut trials.search;

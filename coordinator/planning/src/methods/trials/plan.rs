@@ -5,15 +5,14 @@
 //! only the decisions that follow from it.
 
 use crate::build::BuildId;
-use crate::explore::{SearchFound, TrialContext};
 use crate::methods::formats::nothing_learned;
 use crate::methods::formats::searched_format::searched_format;
+use crate::methods::trials::findings::{SearchFound, TrialContext};
+use crate::methods::trials::settings::{HyperSearch, at_point};
 use crate::plan::draft::Draft;
 use crate::plan::pending::{Pending, wait_until};
 use crate::plan::{Planned, Results, Resumable, Stage};
-use crate::search::{
-    Decision, Ended as TrialEnded, HyperSearch, Point, Report, Search, Slots, TrialId, Unfolded, at_point,
-};
+use crate::search::{Decision, Ended as TrialEnded, Point, Report, Search, Slots, TrialId, Unfolded};
 use crate::versions::BuildVersions;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::task::{EpochRange, Input, Start, Task, TaskId, TrainTask, Trained};
@@ -88,7 +87,7 @@ pub(crate) fn run(
     time_us: Option<f64>,
 ) -> Result<(), Pending> {
     let build = draft.build;
-    let columns = if build.joint.is_some() {
+    let columns = if build.joint().is_some() {
         draft.columns_of(format)
     } else {
         draft.columns(format.family())
@@ -126,7 +125,7 @@ pub(crate) fn run(
     };
     let found = SearchFound::of(search, context, Arc::clone(&trials.unfolded), &trainings);
     let complete = trials.is_over();
-    if complete && found.facts.best.is_none() && build.joint.is_none() {
+    if complete && found.facts.best.is_none() && build.joint().is_none() {
         let best = found.unfolded.history.best();
         let trained = best.and_then(|best| trainings.get(&(best.trial, best.at))?.1);
         let why = nothing_learned("trial", trained);

@@ -3,10 +3,10 @@
 use super::Confirming;
 use crate::confirm::curve::{line, spans};
 use crate::confirm::field::{Candidate, Field, Ranking, Set};
+use crate::detours::PlanStep;
 use crate::plan::pending::{Pending, all};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Encoding, Files, ImageBytes, Outcome, SizesTask, Storage, Task};
 
 /// Maximum size of the pixels that are in memory while bytes are counted.
@@ -77,17 +77,17 @@ impl<'a> Confirming<'_, 'a> {
         let is_finer = |other: &Format| {
             line(Storage::Format(*other)) == line(Storage::Format(format)) && factor(*other) < factor(format)
         };
-        let profiled = if findings.access.contains_key(&format) || self.request.release() < Release::A55b8344
-        {
-            format
-        } else {
-            findings
-                .access
-                .keys()
-                .copied()
-                .filter(is_finer)
-                .max_by_key(|other| other.quant().factor())?
-        };
+        let profiled =
+            if findings.access.contains_key(&format) || !self.request.detours.keeps(PlanStep::StrongRivals) {
+                format
+            } else {
+                findings
+                    .access
+                    .keys()
+                    .copied()
+                    .filter(is_finer)
+                    .max_by_key(|other| other.quant().factor())?
+            };
         let bytes = findings.access.get(&profiled)?.batch.bytes * (factor(profiled) / factor(format)).sqrt();
         let time_us = findings.time_us(build, profiled)?;
         Some(Candidate::of_format(

@@ -10,11 +10,11 @@ use crate::confirm::recall::ClassCheck;
 use crate::confirm::result::{
     BestGuess, Comparison, Confirmation, Contender, Decision, Speed, Winner, beats_guessing, compare, protect,
 };
+use crate::detours::PlanStep;
 use crate::plan::pending::{Pending, all};
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Answers, ImageBytes, Storage};
 use std::collections::BTreeSet;
 
@@ -232,7 +232,7 @@ impl Confirming<'_, '_> {
         reference: Storage,
         sides: &Sides<Finalists>,
     ) -> Result<Option<EqualAccuracy>, Pending> {
-        if self.request.release() < Release::A55b8344
+        if !self.request.detours.keeps(PlanStep::StrongRivals)
             || self.request.goal != Goal::Bytes
             || sides.formats.tried.is_empty()
         {

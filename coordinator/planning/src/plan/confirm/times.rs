@@ -4,9 +4,9 @@ use super::Confirming;
 use crate::build::Build;
 use crate::confirm::gain::{SpeedupParts, WrongReference, is_distorted, median_ratio};
 use crate::confirm::result::Confirmation;
+use crate::detours::PlanStep;
 use crate::plan::pending::Pending;
 use imgcalc_shared::profile::InferenceTime;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{AlternatingTask, FinalistTimes, Outcome, Storage, Task};
 use imgcalc_shared::training::Net;
 
@@ -31,7 +31,7 @@ fn alternating(build: &Build, storages: Vec<Storage>, net: Net, class: &str) -> 
         batch: build.timed_batch(),
         hardware: class.into(),
         reference_net: Some(build.net.clone()),
-        on_source: build.facts().release >= Release::V0_6,
+        on_source: build.facts().times_nets,
         serving: build.serving(),
         is_net_only: false,
     }
@@ -44,7 +44,7 @@ impl<'a> Confirming<'_, 'a> {
         let count = storages.len();
         let mut task = alternating(build, storages, self.draft.net(), build.confirming_class());
         task.reference_net
-            .take_if(|_| self.request.release() < Release::V0_5);
+            .take_if(|_| !self.request.detours.keeps(PlanStep::OwnReference));
         match self.outcome(None, Task::ProfileAlternating(task))? {
             Outcome::ProfileAlternating { rows } => Ok(Times { rows, details: None }),
             Outcome::ProfileFinalists(details) => Ok(Times {

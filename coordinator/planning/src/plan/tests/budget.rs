@@ -3,10 +3,12 @@
 use super::virtual_time::Run;
 use crate::budget::CutScope;
 use crate::build::Build;
-use crate::methods::sensitivity::Design;
-use crate::plan::testing::{self, confirmation};
+use crate::methods::model::ModelSetup;
+use crate::methods::nets::settings::NetAlgorithm;
 use crate::plan::{Plan, plan};
-use crate::search::{Algorithm, NetAlgorithm};
+use crate::research::sensitivity::Design;
+use crate::search::Algorithm;
+use crate::testing::{self, confirmation};
 use imgcalc_shared::task::Outcome;
 
 /// A part of what the build needs gives an answer, which later results do not change. A raise then gives the whole search.
@@ -97,8 +99,8 @@ fn a_search_for_speed_keeps_its_budget() {
     let spec = "[faster]\nint8 = false\nepochs = 10000\nseconds = 1000\nplain = [[4, 4], [5, 8]]";
     let mut build = super::model::resolved(spec, 1000, &["x"]).unwrap();
     build
-        .model
-        .as_mut()
+        .settings
+        .get_mut::<ModelSetup>()
         .unwrap()
         .faster
         .as_mut()

@@ -1,10 +1,10 @@
 //! A build that loses its hardware class at any moment ends on another, and trains nothing again.
 
-use super::super::testing::{after_a_minute, build, ended, outcome, over_nets, run};
 use super::super::{Ended, Plan, Planned, Readiness, Stage, plan};
 use super::model::resolved;
 use crate::build::{Amendment, Build};
-use crate::search::NetAlgorithm;
+use crate::methods::nets::settings::NetAlgorithm;
+use crate::testing::{after_a_minute, build, ended, outcome, over_nets, run};
 use imgcalc_shared::task::{FasterStep, ModelStep, ModelTask, Outcome, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -197,7 +197,7 @@ fn times_are_measured_again_on_the_same_class_and_nothing_else_runs() {
             let after = derived.answer(&build);
             assert_eq!((&after.chain, &after.missing), (&before.chain, &before.missing));
             assert!(!format!("{after:?}").contains("cpu#"));
-            if build.model.is_none() {
+            if build.model().is_none() {
                 assert_ne!(after.candidates[0].time_us, before.candidates[0].time_us);
             }
             if let Some((after, before)) = after.nets.zip(before.nets.as_ref()) {

@@ -3,13 +3,13 @@
 use super::{ends_the_same, is_doomed};
 use crate::build::{Amendment, Build};
 use crate::confirm::result::{Decision, Winner};
-use crate::plan::testing::{build, ended, outcome, run, run_with};
+use crate::migration::{Release, as_of};
 use crate::plan::{Plan, Planned, Stage, plan};
 use crate::spec::testing::surroundings;
 use crate::spec::{ConfirmSpec, Spec, Surroundings};
+use crate::testing::{build, ended, outcome, run, run_with};
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::release::Release;
-use imgcalc_shared::task::{Answers, Bits, Input, Outcome, Task, TrainTask, Versions};
+use imgcalc_shared::task::{Answers, Bits, Input, Outcome, Task, TrainTask};
 use proptest::prelude::*;
 
 fn with_tests() -> Surroundings {
@@ -200,23 +200,7 @@ fn unseen_images_come_from_the_test_split_or_are_held_back() {
         ..resolve(&few.replace("[confirm]", ""), one).unwrap()
     });
     assert!(moved.images.validation_from >= 25 && first.images == Subset::first(800, 40, 0));
-    assert!(
-        moved.id() == first.id()
-            && moved.release() >= Release::E82cca72
-            && first.release() < Release::E82cca72
-    );
-
-    let is_taken_by_old_workers = |build: &Build| {
-        let (plan, old) = (run(build, |_| 0, |_| false).0, Versions::unstated());
-        let takes = |task: &Task| old.takes(task, old.of(task.kind_name()));
-        plan.tasks.iter().all(|planned| takes(&planned.task))
-    };
-    let small = |images| Build {
-        images,
-        width: None,
-        ..build()
-    };
-    assert!(is_taken_by_old_workers(&small(first.images)) && !is_taken_by_old_workers(&small(moved.images)));
+    assert_eq!(moved.id(), first.id());
 
     let whole = resolve("", &surroundings(32)).unwrap();
     let request = ConfirmSpec::default().resolve(&whole, &surroundings(32).dataset);
@@ -228,7 +212,7 @@ fn an_equal_request_replaces_a_stored_confirmation_only_if_its_reference_is_wron
     let mut build = build();
     let dataset = with_tests().dataset;
     build.confirm = ConfirmSpec::default().resolve(&build, &dataset).ok();
-    build.limit_rules(Release::V0_4.ledger_format());
+    build = as_of(Release::V0_4, build);
     for is_wrong in [false, true] {
         let request = ConfirmSpec::default().resolve_after(&build, &dataset, is_wrong);
         assert_eq!(build.covers(&Amendment::Confirm(request.unwrap())), !is_wrong);

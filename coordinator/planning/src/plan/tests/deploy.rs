@@ -1,9 +1,10 @@
 //! Tests final trainings.
 
 use super::super::Stage;
-use super::super::testing::{build, run, searching};
 use crate::build::{Amendment, Build};
+use crate::methods::trials::settings::HyperSearch;
 use crate::search::{Algorithm, Domain, Value};
+use crate::testing::{build, run, searching};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Start, Task, TrainTask};
 
@@ -53,7 +54,7 @@ fn a_final_training_with_fewer_epochs_than_a_trial_uses_what_the_search_found() 
     // Such a build uses the best trial without comparing it with the spec.
     build.width = None;
     build.scratch.epochs = 4;
-    let parameters = &mut build.search_hyper.as_mut().unwrap().search.parameters;
+    let parameters = &mut build.settings.get_mut::<HyperSearch>().unwrap().search.parameters;
     parameters
         .0
         .insert("warmup_epochs".into(), Domain::Integer([5, 8]));

@@ -2,12 +2,13 @@
 
 use crate::build::{Amendment, Build};
 use crate::confirm::result::Avif;
+use crate::methods::design::Design;
 use crate::methods::design::Series;
-use crate::plan::testing::{outcome, run, run_with};
+use crate::migration::as_released;
 use crate::plan::{Plan, Stage};
 use crate::spec::Spec;
 use crate::spec::testing::surroundings;
-use imgcalc_shared::release::Release;
+use crate::testing::{outcome, run, run_with};
 use imgcalc_shared::task::{Input, Outcome, Start, Storage, Task, TrainTask};
 
 fn resolved(rest: &str, side: u32) -> Result<Build, String> {
@@ -162,7 +163,7 @@ fn blocks_and_sizes_suit_the_images_and_errors_name_their_field() {
         (64, 16, &[16, 12, 8]),
         (224, 16, &[16, 12, 8, 6, 4]),
     ] {
-        let design = resolved("", side).unwrap().design.unwrap();
+        let design = resolved("", side).unwrap().design().cloned().unwrap();
         assert_eq!((design.block, &design.keeps[..]), (block, keeps));
     }
     for (rest, side, field) in [
@@ -183,22 +184,16 @@ fn blocks_and_sizes_suit_the_images_and_errors_name_their_field() {
 fn a_stored_design_keeps_its_id_and_gets_avif_only_from_another_confirmation() {
     let mut stored = confirmed();
     stored.width = None;
-    let design = stored.design.as_mut().unwrap();
+    let design = stored.settings.get_mut::<Design>().unwrap();
     design.has_strong_rivals = false;
     design.has_avif = false;
     stored.confirm.as_mut().unwrap().terms = None;
-    assert!(stored.id() == confirmed().id() && stored.release() < Release::A55b8344);
+    assert!(stored.id() == confirmed().id());
     for (fields, is_new) in [("", false), ("lose = '2%'", true)] {
         let asked: crate::spec::ConfirmSpec = toml::from_str(fields).unwrap();
         let request = asked.resolve(&stored, &surroundings(32).dataset).unwrap();
         assert_eq!(stored.amend(&Amendment::Confirm(request)), is_new);
-        let (plan, _) = run(&stored, |_| 0, |_| false);
-        assert_eq!(
-            plan.tasks
-                .iter()
-                .any(|planned| planned.task.release() >= Release::A55b8344),
-            is_new
-        );
+        let (plan, _) = run(&as_released(stored.clone()), |_| 0, |_| false);
         let found = plan.findings.confirmation.unwrap();
         assert_eq!(
             (found.avif == Avif::Compared, found.looks, found.scaled),

@@ -1,15 +1,16 @@
 //! Tests the search by embedding in the plan: one task, a walk, and a single round of the chain that trains the
 //! walk's formats.
 
-use super::super::testing::{self, embedding, run, searching};
 use super::super::{Plan, Readiness, Stage, plan};
 use super::ends_the_same;
 use crate::build::Build;
 use crate::confirm::{Confirm, Goal};
 use crate::explore::Query;
 use crate::methods::embedding::EmbeddingFacts;
+use crate::methods::embedding::EmbeddingSearch;
+use crate::migration::{Release, as_of};
+use crate::testing::{self, embedding, run, searching};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Input, Outcome, Task, TrainTask};
 use proptest::prelude::{prop, proptest};
 use proptest::test_runner::Config;
@@ -74,10 +75,9 @@ fn without_verification_no_format_is_trained() {
 fn a_search_trains_on_a_format_that_the_walk_recommends() {
     let searching = searching(crate::search::Algorithm::Random {}, None);
     for verify in [false, true] {
-        let build = Build {
-            embedding: embedding(verify).embedding,
-            ..searching.clone()
-        };
+        let build = searching
+            .clone()
+            .with(embedding(verify).embedding().cloned().unwrap());
         let (plan, _) = run(&build, |_| 0, |_| false);
         assert!(plan.complete);
         let format = plan.findings.hyper().unwrap().facts.format;
@@ -145,13 +145,15 @@ fn a_confirmation_for_bytes_tries_coarse_factors_except_in_stored_builds() {
         }
         Some(outcome)
     };
-    for (release, is_tried) in [(Release::V0_5, true), (Release::V0_4, false)] {
+    for is_tried in [true, false] {
         let mut build = embedding(false);
         build.confirm = Some(Confirm {
             goal: Goal::Bytes,
             ..testing::confirmation(&build)
         });
-        build.limit_rules(release.ledger_format());
+        if !is_tried {
+            build = as_of(Release::V0_4, build);
+        }
         let (plan, _) = testing::run_with(&build, |_| 0, outcome);
         let searched = plan.findings.confirmation.unwrap().searched;
         assert_eq!(
@@ -164,7 +166,7 @@ fn a_confirmation_for_bytes_tries_coarse_factors_except_in_stored_builds() {
 
 fn with_chain(verify: bool) -> Build {
     let mut build = embedding(verify);
-    build.embedding.as_mut().unwrap().with_chain = true;
+    build.settings.get_mut::<EmbeddingSearch>().unwrap().with_chain = true;
     build
 }
 
@@ -199,7 +201,7 @@ fn the_embedding_and_the_chain_start_together_and_share_one_answer() {
         for planned in both.tasks.iter().filter(|task| stages.contains(&task.stage)) {
             results.remove(&planned.id);
         }
-        let start = plan(&build, &crate::plan::testing::ended(&results));
+        let start = plan(&build, &crate::testing::ended(&results));
         for stage in stages {
             let mut tasks = start.tasks.iter().filter(|task| task.stage == stage);
             assert!(tasks.any(|task| task.status == Readiness::Ready), "{stage:?}");
@@ -213,13 +215,6 @@ fn the_chain_still_answers_if_the_embedding_beside_it_fails() {
     let (plan, _) = run(&build, |_| 0, |task| matches!(task, Task::Embed(_)));
     assert!(plan.complete && plan.answer(&build).best(Query::default()).is_some());
     assert_eq!(plan.findings.missing, ["the embedding of formats"]);
-}
-
-#[test]
-fn earlier_coordinators_do_not_get_an_embedding_beside_a_chain() {
-    let mut build = with_chain(true);
-    build.limit_rules(Release::V0_4.ledger_format());
-    assert_eq!(build.release(), Release::V0_5);
 }
 
 proptest! {

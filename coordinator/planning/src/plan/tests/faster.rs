@@ -1,10 +1,11 @@
 //! Whole searches for a faster model, on made-up results.
 
-use imgcalc_shared::release::Release;
+use crate::methods::model::ModelSetup;
+use crate::migration::as_released;
 use imgcalc_shared::task::{FasterStep, ModelStep, ModelTask, Outcome, Start, Task};
 
 use super::model::resolved;
-use crate::plan::testing::{outcome, run_with};
+use crate::testing::{outcome, run_with};
 
 const SPEC: &str = "[faster]\nint8 = false\nplain = [[4, 4], [4, 6], [4, 8], [4, 10], [4, 12], [4, 14]]";
 
@@ -43,9 +44,16 @@ pub(crate) fn made_up(task: &Task) -> Option<Outcome> {
 fn in_a_stored_build_students_see_no_tested_image_and_labels_repeat_no_work() {
     let mut build = resolved(SPEC, 1600, &["x"]).unwrap();
     // The sums of the steps' times then stand in the answer.
-    build.model.as_mut().unwrap().faster.as_mut().unwrap().is_measured = false;
+    build
+        .settings
+        .get_mut::<ModelSetup>()
+        .unwrap()
+        .faster
+        .as_mut()
+        .unwrap()
+        .is_measured = false;
+    let mut build = as_released(build);
     let (plan, results) = run_with(&build, |_| 0, made_up);
-    assert!(plan.tasks.iter().all(|one| one.task.release() <= Release::V0_3));
     assert!(plan.complete && plan.tasks.iter().all(|one| one.task.accepts(&results[&one.id])));
     for planned in &plan.tasks {
         if let Task::Model(ModelTask {
@@ -84,8 +92,15 @@ fn in_a_stored_build_students_see_no_tested_image_and_labels_repeat_no_work() {
         let labels = found.disputed[..labelled]
             .iter()
             .map(|(image, _)| (*image, vec![1]));
-        build.model.as_mut().unwrap().faster.as_mut().unwrap().labels = labels.collect();
-        let again = crate::plan::plan(&build, &crate::plan::testing::ended(&results))
+        build
+            .settings
+            .get_mut::<ModelSetup>()
+            .unwrap()
+            .faster
+            .as_mut()
+            .unwrap()
+            .labels = labels.collect();
+        let again = crate::plan::plan(&build, &crate::testing::ended(&results))
             .findings
             .faster()
             .cloned()

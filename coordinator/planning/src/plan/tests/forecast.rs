@@ -1,5 +1,6 @@
 //! Estimates against a made-up machine whose times follow other rules than the list prices.
 
+use crate::methods::nets::settings::NetSearch;
 use std::collections::BTreeMap;
 
 use imgcalc_shared::net::facts;
@@ -7,10 +8,11 @@ use imgcalc_shared::task::{Input, Outcome, Task, TaskId};
 use imgcalc_shared::training::{InputShape, Net};
 
 use crate::build::Build;
+use crate::methods::nets::settings::NetAlgorithm;
 use crate::plan::rehearsal::{end, guess, took};
-use crate::plan::testing::{build, over_nets, searching};
 use crate::plan::{Ended, Forecast, PartDone, Plan, Prices, Readiness, Stage, plan};
-use crate::search::{Algorithm, NetAlgorithm};
+use crate::search::Algorithm;
+use crate::testing::{build, over_nets, searching};
 
 fn forward_seconds(net: &Net, shape: InputShape) -> f64 {
     1e-4 + facts(net, shape, 10).unwrap().flops as f64 / 5e9
@@ -66,9 +68,13 @@ fn run(build: &Build, slowness: f64, mut look: impl FnMut(&Plan, &BTreeMap<TaskI
 /// Most of its time goes to stages that are planned late.
 fn with_all_searches() -> Build {
     let mut build = over_nets(NetAlgorithm::Random {});
-    build.search_hyper = searching(Algorithm::Asha { eta: 3 }, None).search_hyper;
+    build.settings.put(
+        searching(Algorithm::Asha { eta: 3 }, None)
+            .search_hyper()
+            .cloned(),
+    );
     build.net = Net::Plain { width: 8 };
-    build.search_nets.as_mut().unwrap().epochs = 20;
+    build.settings.get_mut::<NetSearch>().unwrap().epochs = 20;
     build
 }
 

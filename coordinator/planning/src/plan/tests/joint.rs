@@ -1,5 +1,8 @@
 //! Joint searches on a made-up machine, whose times follow other rules than the shortlist assumes.
 
+use crate::methods::nets::settings::NetSearch;
+use crate::methods::tournament::settings::Tournament;
+use crate::methods::trials::settings::HyperSearch;
 use std::collections::{BTreeMap, BTreeSet};
 
 use imgcalc_shared::dataset::{Splits, Truth};
@@ -10,12 +13,13 @@ use imgcalc_shared::training::{InputShape, Net};
 
 use crate::budget::{CutScope, Cutoff, Grant, Limit, Spending};
 use crate::build::{Amendment, Build};
+use crate::confirm::joint::SearchKind;
 use crate::confirm::result::{Confirmation, Decision, Winner};
 use crate::confirm::{Confirm, Goal};
-use crate::methods::joint::findings::SearchKind;
 use crate::plan::rehearsal::{end, took};
-use crate::plan::{Ended, Plan, Readiness, Ruling, Situation, Stage, plan, testing};
+use crate::plan::{Ended, Plan, Readiness, Ruling, Situation, Stage, plan};
 use crate::spec::testing::{parse, surroundings};
+use crate::testing;
 
 const QUARTER: &str = "net.name = 'resnet18'\nsearch.joint.time = '0.25x jpeg'";
 const DETECTOR: &str = "net = { name = 'faster_rcnn', backbone = { name = 'resnet18' } }";
@@ -41,7 +45,7 @@ pub(crate) fn resolved(fields: &str) -> Result<Build, String> {
     let spec = parse(fields).map_err(|error| error.to_string())?;
     let mut build = spec.resolve(&surroundings).map_err(|error| error.to_string())?;
     // As in a stored build, the searches run in sequence.
-    build.tournament = None;
+    build.settings.put(None::<Tournament>);
     Ok(build)
 }
 
@@ -53,8 +57,11 @@ impl Run {
     fn new(fields: &str, budget: Option<f64>) -> Run {
         let mut build = resolved(&format!("preset = 'find'\n{fields}")).unwrap();
         build.budget = budget.map(|seconds| Limit::of_seconds(seconds).into());
-        if let Some((nets, trials)) = build.search_nets.as_mut().zip(build.search_hyper.as_mut()) {
+        let has_trials = build.search_hyper().is_some();
+        if let Some(nets) = build.settings.get_mut::<NetSearch>().filter(|_| has_trials) {
             nets.space.depths = vec![1];
+        }
+        if let Some(trials) = build.settings.get_mut::<HyperSearch>() {
             trials.search.budget.epochs = Some(60);
         }
         Run {

@@ -2,6 +2,7 @@
 
 use crate::build::Build;
 use crate::confirm::result::{Confirmation, Decision, Winner, compare};
+use crate::methods::model::ModelSetup;
 use crate::plan::{Ended, Readiness, plan};
 use crate::spec::{DatasetFacts, FasterFacts, SourceFacts, Spec, Surroundings};
 use imgcalc_shared::dataset::{ObjectRef, Splits, Truth};
@@ -291,7 +292,7 @@ fn a_spec_with_a_model_refuses_what_only_a_training_has() {
         );
     }
     assert_eq!(
-        resolved("", 100, &["b", "a"]).unwrap().model.unwrap().outputs,
+        resolved("", 100, &["b", "a"]).unwrap().model().unwrap().outputs,
         [1, 0]
     );
 }
@@ -334,7 +335,12 @@ fn files_are_chosen_as_they_will_be_stored() {
 fn a_spec_continues_its_build_of_stored_inputs_unless_it_says_what_to_store() {
     let [mut earlier, usual, whole, input] =
         ["", "", "store = 'whole'", "store = 'input'"].map(|more| resolved(more, 100, &["a", "b"]).unwrap());
-    earlier.model.as_mut().unwrap().model.whole_files = false;
+    earlier
+        .settings
+        .get_mut::<ModelSetup>()
+        .unwrap()
+        .model
+        .whole_files = false;
     assert!(usual != earlier && usual.id() == earlier.id());
     assert!(whole.id() != usual.id() && input.id() != usual.id() && input.id() != whole.id());
 }

@@ -1,7 +1,8 @@
 //! What a model's kind and size mean for its build.
 
 use super::model::resolved_with;
-use crate::plan::testing::{outcome, run_with};
+use crate::methods::model::ModelSetup;
+use crate::testing::{outcome, run_with};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Kind;
@@ -17,7 +18,7 @@ fn a_model_that_labels_no_image_is_stopped_but_one_label_is_enough() {
         for (must_answer, labelled, stops) in
             [(true, None, true), (true, Some(499), false), (false, None, false)]
         {
-            build.model.as_mut().unwrap().must_answer &= must_answer;
+            build.settings.get_mut::<ModelSetup>().unwrap().must_answer &= must_answer;
             let (plan, _) = run_with(
                 &build,
                 |_| 0,
@@ -60,7 +61,7 @@ fn students_read_an_input_of_any_size_and_earlier_builds_keep_their_ids() {
         })
         .unwrap();
         let id = build.id();
-        let model = &mut build.model.as_mut().unwrap().model;
+        let model = &mut build.settings.get_mut::<ModelSetup>().unwrap().model;
         assert_eq!(model.drop_in_obstacle(), None);
         assert_eq!(
             format!("{resize}:{side}x{side}").parse(),

@@ -1,11 +1,14 @@
 //! Tests searches over nets in the plan: they train only nets that are fast enough, and only as many as the budget allows.
 
-use super::super::testing::{after_a_minute, ended, over_nets, run, searching};
 use super::super::{Stage, plan};
 use super::trials::trainings;
 use crate::build::{Amendment, Build};
 use crate::explore::NetStatus;
-use crate::search::{Algorithm, Budget, Hours, NetAlgorithm, NetScore, at_point};
+use crate::methods::nets::settings::NetSearch;
+use crate::methods::nets::settings::{NetAlgorithm, NetScore};
+use crate::methods::trials::settings::at_point;
+use crate::search::{Algorithm, Budget, Hours};
+use crate::testing::{after_a_minute, ended, over_nets, run, searching};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::task::{Outcome, Start, Task, TrainTask};
 
@@ -14,7 +17,7 @@ fn a_search_over_nets_stops_when_its_hours_are_used_up_and_continues_with_more()
     let minutes = |minutes: f64| Some(Hours::new(minutes / 60.0).unwrap());
     for algorithm in [NetAlgorithm::Random {}, NetAlgorithm::Predictor {}] {
         let mut build = over_nets(algorithm);
-        let search = build.search_nets.as_mut().unwrap();
+        let search = build.settings.get_mut::<NetSearch>().unwrap();
         search.parallel = 2;
         search.budget.gpu_hours = minutes(5.0);
         let trained = |build: &Build| {
@@ -77,7 +80,7 @@ fn the_budget_limits_how_many_of_the_fast_enough_nets_are_trained() {
             .filter_map(|candidate| candidate.time_us)
             .collect();
         times.sort_by(f64::total_cmp);
-        build.search_nets.as_mut().unwrap().time = Some(TimeBudget::Micros(times[9]));
+        build.settings.get_mut::<NetSearch>().unwrap().time = Some(TimeBudget::Micros(times[9]));
         let (plan, _) = run(&build, |_| 1, |_| false);
         let within = plan.findings.nets().cloned().unwrap();
         assert_eq!(
@@ -127,8 +130,8 @@ fn a_net_that_cannot_be_measured_adds_nothing_to_the_expected_tasks() {
 #[test]
 fn if_no_net_is_fast_enough_the_fastest_is_named_and_none_is_trained() {
     let mut build = over_nets(NetAlgorithm::Random {});
-    build.search_nets.as_mut().unwrap().format = Some("1x1-b8-k4-q50".parse().unwrap());
-    build.search_nets.as_mut().unwrap().time = Some(TimeBudget::Micros(0.5));
+    build.settings.get_mut::<NetSearch>().unwrap().format = Some("1x1-b8-k4-q50".parse().unwrap());
+    build.settings.get_mut::<NetSearch>().unwrap().time = Some(TimeBudget::Micros(0.5));
     let (plan, _) = run(&build, |_| 0, |_| false);
     assert!(plan.complete);
     let missing = plan.findings.missing.join("\n");
@@ -150,9 +153,9 @@ fn if_no_net_is_fast_enough_the_fastest_is_named_and_none_is_trained() {
 #[test]
 fn hyper_parameters_are_searched_for_the_best_net() {
     let build = Build {
-        search_nets: over_nets(NetAlgorithm::Random {}).search_nets,
         ..searching(Algorithm::Asha { eta: 3 }, None)
-    };
+    }
+    .with(over_nets(NetAlgorithm::Random {}).search_nets().cloned().unwrap());
     let (plan, _) = run(&build, |_| 0, |_| false);
     assert!(plan.complete);
     let best = plan.findings.nets().unwrap().best().unwrap().net.clone();
@@ -165,7 +168,10 @@ fn hyper_parameters_are_searched_for_the_best_net() {
 fn a_final_training_of_an_earlier_release_uses_what_searches_found_on_its_format() {
     let mut build = over_nets(NetAlgorithm::Random {});
     build.width = None;
-    build.search_hyper = searching(Algorithm::Random {}, None).search_hyper;
+    let mut build = crate::migration::as_released(build);
+    build
+        .settings
+        .put(searching(Algorithm::Random {}, None).search_hyper().cloned());
     let (plan, _) = run(&build, |_| 0, |_| false);
     let nets = plan.findings.nets().cloned().unwrap();
     let hyper = plan.findings.hyper().cloned().unwrap().facts;

@@ -1,7 +1,8 @@
 //! Whole builds in which a class is rare.
 
+use crate::methods::model::ModelSetup;
+use crate::migration::{Release, as_of};
 use imgcalc_shared::model::{DetectorLoss, Kind};
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{CascadeStep, Changes, FasterStep, ModelStep, Outcome, Task};
 use std::ops::Range;
 
@@ -11,29 +12,27 @@ use crate::confirm::recall::{Scope, images_needed};
 use crate::confirm::result::Decision;
 use crate::findings::Findings;
 use crate::methods::students::Speedup;
-use crate::plan::testing::{outcome, run_with};
+use crate::testing::{outcome, run_with};
 
 const STUDENT: &str = "faster = { int8 = false, plain = [[4, 4]] }";
 
 /// The classes are a, b and c. Images 750 to 3,749 are tested.
 fn build(spec: &str) -> Build {
     let mut build = resolved(spec, 3000, &["x"]).unwrap();
-    let setup = build.model.as_mut().unwrap();
+    let setup = build.settings.get_mut::<ModelSetup>().unwrap();
     setup.names.push("c".into());
     setup.width = 3;
     build
 }
 
 /// As version 0.4 stored it.
-fn released(mut build: Build) -> Build {
-    build.confirm.as_mut().unwrap().terms.as_mut().unwrap().rules = None;
-    build.limit_rules(Release::V0_4.ledger_format());
-    build
+fn released(build: Build) -> Build {
+    as_of(Release::V0_4, build)
 }
 
 /// As version 0.3 stored it. The sums of its steps' times stand in the answer.
 fn unmeasured(mut build: Build) -> Build {
-    let setup = build.model.as_mut().unwrap();
+    let setup = build.settings.get_mut::<ModelSetup>().unwrap();
     setup.faster.as_mut().unwrap().is_measured = false;
     setup.title = None;
     released(build)
@@ -263,7 +262,7 @@ fn int8_and_formats_that_lose_a_class_are_rejected_for_every_kind_that_has_class
         for (protect, holds) in [("", false), ("confirm.recall = 0", true)] {
             let of = |spec: &str| {
                 let mut build = build(&format!("{spec}\n{protect}"));
-                let model = &mut build.model.as_mut().unwrap().model;
+                let model = &mut build.settings.get_mut::<ModelSetup>().unwrap().model;
                 if !holds {
                     model.kind = kind;
                 }
@@ -294,7 +293,7 @@ fn int8_and_formats_that_lose_a_class_are_rejected_for_every_kind_that_has_class
 fn either_side_of_a_single_label_can_be_the_rare_one() {
     for (rare, common, name) in [(vec![0], vec![], "a"), (vec![], vec![0], "not a")] {
         let mut build = build(STUDENT);
-        let setup = build.model.as_mut().unwrap();
+        let setup = build.settings.get_mut::<ModelSetup>().unwrap();
         setup.model.kind = Kind::Labels;
         setup.names.truncate(1);
         setup.width = 1;
@@ -359,7 +358,7 @@ fn a_stored_build_keeps_its_id_and_gains_the_rule_when_it_is_asked_for_again() {
         .as_mut()
         .unwrap()
         .protects_classes = false;
-    assert!(stored.id() == fresh.id() && stored.release() < fresh.release());
+    assert!(stored.id() == fresh.id());
     assert_eq!(stored.confirmation_again(&fresh), released(fresh.clone()).confirm);
     assert_eq!(released(fresh.clone()).confirmation_again(&fresh), None);
     assert_eq!(fresh.confirmation_again(&fresh), None);

@@ -1,5 +1,6 @@
 //! The whole choice with protected classes, on samples of a made-up population whose true losses are known.
 
+use crate::methods::model::ModelSetup;
 use imgcalc_shared::dataset::DIVIDED_GROUP;
 use imgcalc_shared::random::Random;
 use imgcalc_shared::task::{Answers, BatchTimes, Bits, StepCost};
@@ -81,7 +82,7 @@ impl World {
     fn build(self) -> Build {
         let protect = if self.is_named { "protect = 'b'" } else { "" };
         let mut build = resolved(&format!("[confirm]\nlose = {LOSE}\n{protect}"), TESTED, &["x"]).unwrap();
-        let setup = build.model.as_mut().unwrap();
+        let setup = build.settings.get_mut::<ModelSetup>().unwrap();
         setup.names.clear();
         setup.width = self.classes.into();
         let terms = build.confirm.as_mut().unwrap().terms.as_mut().unwrap();
@@ -190,7 +191,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
         images: (0..images.len() as u32).collect(),
         truth: images.iter().map(|image| vec![image.truth]).collect(),
         rule: ClassRule::new(
-            build.model.as_ref().unwrap(),
+            build.model().unwrap(),
             build.confirm.as_ref().unwrap(),
             &had,
             &groups,
@@ -204,6 +205,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
         converted: Vec::new(),
         usage: Usage::SINGLE,
         has_fine_thresholds: true,
+        other_proof: None,
         changes_per_risk: (!build.confirm.as_ref().unwrap().counts_changes()).then_some(3.0),
     }
 }

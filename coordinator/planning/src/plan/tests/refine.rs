@@ -1,11 +1,11 @@
 //! Tests refinements: they add rounds after the chain and leave the earlier rounds unchanged.
 
-use super::super::testing::{build, ended, run, stored};
 use super::super::{Plan, Stage, plan};
 use super::{ends_the_same, is_doomed};
 use crate::build::{Amendment, Build};
 use crate::explore::Answer;
 use crate::methods::chain::Strategy;
+use crate::testing::{build, ended, run, stored};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Task, TrainTask};
 use proptest::prelude::*;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::migration::{Release, as_of};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::{Kind, Model};
 use imgcalc_shared::net::WeightsFacts;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     BatchTimes, CascadeStep, FasterStep, ModelStep, ModelTask, Outcome, Start, Task, TaskId, TrainTask,
 };
@@ -15,9 +15,9 @@ use imgcalc_shared::training::{Net, Normalisation, Representation};
 use super::model::resolved_in;
 use crate::build::Build;
 use crate::methods::students::Earlier;
-use crate::plan::testing::{ended, outcome, run_with};
 use crate::plan::{Plan, Readiness, plan};
 use crate::spec::FasterFacts;
+use crate::testing::{ended, outcome, run_with};
 
 const SPEC: &str = "[faster]\nint8 = false\nepochs = 10000\nseconds = 2\nplain = [[4, 4], [5, 8]]";
 
@@ -94,9 +94,8 @@ fn search_with(
 }
 
 /// As version 0.4.0 stored it.
-fn released(mut build: Build) -> Build {
-    build.limit_rules(Release::V0_4.ledger_format());
-    build
+fn released(build: Build) -> Build {
+    as_of(Release::V0_4, build)
 }
 
 /// The number of images that such steps are run on.
@@ -315,17 +314,6 @@ fn a_bad_variant_is_given_up_early_and_only_the_chosen_steps_are_tested() {
     let build = build("", |_| {}, None);
     assert_eq!(search(&build), [4250, 250, 32]);
     assert_eq!(search(&released(build)), [4250, 4250, 250]);
-}
-
-#[test]
-fn further_labels_keep_the_rules_that_trained_the_students() {
-    let new = build("[confirm]\nlose = 0.05", |_| {}, None);
-    let stored = build("", |_| {}, None);
-    for (stored, rules) in [(released(stored.clone()), Release::V0_4), (stored, Release::V0_5)] {
-        let mut build = new.clone();
-        build.keep_students_of([&stored].into_iter());
-        assert_eq!((build.search_rules(), build.id()), (rules, new.id()));
-    }
 }
 
 #[test]

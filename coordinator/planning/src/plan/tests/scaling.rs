@@ -1,14 +1,17 @@
 //! What more workers change, and what they gain.
 
+use crate::methods::model::ModelSetup;
+use crate::methods::tournament::settings::Tournament;
+use crate::methods::trials::settings::HyperSearch;
 use imgcalc_shared::task::Task;
 
 use super::model::resolved;
 use crate::build::Build;
 use crate::methods::chain::Strategy;
-use crate::plan::testing::{build, outcome, run, searching};
 use crate::plan::{Prices, Scaling, Timeline};
 use crate::search::Algorithm;
 use crate::spec::testing::{parse, surroundings};
+use crate::testing::{build, outcome, run, searching};
 
 fn scaling(build: Build, workers: usize) -> Scaling {
     Scaling::of(&build.on_workers(workers), &Prices::default(), &|| false).unwrap()
@@ -70,7 +73,7 @@ fn a_chain_trains_the_same_on_any_pool_and_waits_mostly_for_its_root() {
 fn trials_fill_the_pool_unless_the_spec_fixes_their_number() {
     let mut build = searching(Algorithm::Random {}, Some("1x1-b8-k8-q20"));
     let fixed = scaling(build.clone(), 16);
-    build.search_hyper.as_mut().unwrap().widens = true;
+    build.settings.get_mut::<HyperSearch>().unwrap().widens = true;
     assert!(scaling(build, 16).speedup > 1.1 * fixed.speedup);
 }
 
@@ -82,7 +85,15 @@ fn in_a_stored_build_a_large_pool_tries_rates_in_advance_and_finds_the_same_stud
         &["x"],
     )
     .unwrap();
-    build.model.as_mut().unwrap().faster.as_mut().unwrap().is_measured = false;
+    build
+        .settings
+        .get_mut::<ModelSetup>()
+        .unwrap()
+        .faster
+        .as_mut()
+        .unwrap()
+        .is_measured = false;
+    let build = crate::migration::as_released(build);
     let [narrow, wide] = [1, 64].map(|workers| {
         crate::plan::rehearse(&build.clone().on_workers(workers), &|| false)
             .unwrap()
@@ -103,9 +114,9 @@ fn speedups<const N: usize>(fields: &str, pools: [usize; N]) -> [f64; N] {
     surroundings.dataset.splits.test = 2_000;
     let spec = parse(&format!("net.name = 'resnet50'\nworkers.threads = 8\n{fields}")).unwrap();
     let mut build = spec.resolve(&surroundings).unwrap();
-    build.tournament = None;
+    build.settings.put(None::<Tournament>);
     // The same rungs as the default algorithm, without the time for fitting its model.
-    if let Some(hyper) = &mut build.search_hyper {
+    if let Some(hyper) = build.settings.get_mut::<HyperSearch>() {
         hyper.search.algorithm = Algorithm::Asha { eta: 3 };
     }
     let mut prices = Prices::default();

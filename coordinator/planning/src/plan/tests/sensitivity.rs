@@ -1,9 +1,9 @@
 //! Tests sensitivity analyses in the plan: one round of trainings with the same settings.
 
-use super::super::testing::{run, sensitivity};
 use super::super::{Stage, plan};
 use super::{ends_the_same, is_doomed};
-use crate::methods::sensitivity::Design;
+use crate::research::sensitivity::Design;
+use crate::testing::{run, sensitivity};
 use imgcalc_shared::task::{Start, Task, TrainTask};
 use proptest::prelude::{any, prop, prop_assert, proptest};
 use proptest::test_runner::Config;

@@ -1,5 +1,6 @@
 //! What batches, devices and measured times mean for a faster model. Its student is unsure of every tenth image.
 
+use crate::methods::model::ModelSetup;
 use imgcalc_shared::task::{
     BatchTimes, CascadeStep, Conditions, FasterStep, Measured, ModelStep, ModelTask, Outcome, StepCost, Task,
 };
@@ -8,7 +9,7 @@ use super::faster::made_up;
 use super::model::resolved;
 use crate::build::Build;
 use crate::methods::students::{Limit, Speedup};
-use crate::plan::testing::run_with;
+use crate::testing::run_with;
 
 /// A simulated machine. All times are in µs.
 #[derive(Clone, Copy)]
@@ -222,7 +223,7 @@ fn on_a_gpu_float16_competes_and_launches_and_decoding_limit_the_gain() {
 #[test]
 fn scaled_decoding_alone_gives_no_drop_in_file() {
     let device = Device { decoding: 1e6, ..CPU };
-    let model = device.build(32).model.unwrap().model;
+    let model = device.build(32).model().unwrap().model.clone();
     assert!(
         device
             .search(32)
@@ -357,8 +358,8 @@ fn the_timed_images_have_the_usual_share_of_unsure_ones() {
 fn only_an_unusual_batch_changes_the_id_and_none_changes_a_training() {
     let mut stored = CPU.build(32);
     stored
-        .model
-        .as_mut()
+        .settings
+        .get_mut::<ModelSetup>()
         .unwrap()
         .faster
         .as_mut()
@@ -366,14 +367,6 @@ fn only_an_unusual_batch_changes_the_id_and_none_changes_a_training() {
         .is_measured = false;
     assert_eq!(stored.id(), CPU.build(32).id());
     assert_ne!(stored.id(), CPU.build(1).id());
-    let renamed = Build {
-        name: "other".into(),
-        ..CPU.build(32)
-    };
-    for (mut build, is_measured) in [(CPU.build(32), false), (CPU.build(1), true), (renamed, true)] {
-        build.keep_students_of([&stored].into_iter());
-        assert_eq!(build.faster().unwrap().is_measured, is_measured);
-    }
     let [usual, single] = [32, 1].map(|batch| run_with(&CPU.build(batch), |_| 0, |task| CPU.outcome(task)).0);
     for own in single
         .tasks

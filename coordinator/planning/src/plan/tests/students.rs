@@ -8,7 +8,7 @@ use crate::confirm::Confirm;
 use crate::methods::students::price::Usage;
 use crate::methods::students::proof::{Proof, sequence};
 use crate::methods::students::sample::{Candidate, Path, Sample, StepAnswers};
-use crate::plan::testing;
+use crate::testing;
 
 const LOSE: f64 = 0.03;
 const TESTED: u32 = 600;
@@ -61,6 +61,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
         lasts_on_pixels: Vec::new(),
         usage: Usage::SINGLE,
         has_fine_thresholds: true,
+        other_proof: None,
         changes_per_risk: None,
         images: (0..images).collect(),
         truth,

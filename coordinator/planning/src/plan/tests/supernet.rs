@@ -1,16 +1,18 @@
 //! Tests supernets in the plan: one for each net name, followed by trainings of the best nets.
 
-use super::super::testing::{over_nets, run};
 use crate::explore::NetCandidate;
+use crate::methods::nets::settings::NetAlgorithm;
+use crate::methods::nets::settings::NetSearch;
 use crate::plan::Stage;
-use crate::search::{NetAlgorithm, NetName};
+use crate::search::NetName;
+use crate::testing::{over_nets, run};
 use imgcalc_shared::task::{SupernetTask, Task, TrainTask};
 use imgcalc_shared::training::Net;
 
 #[test]
 fn nets_of_each_name_share_weights_and_the_best_of_all_are_trained_alone() {
     let mut build = over_nets(NetAlgorithm::Supernet { epochs: None });
-    let search = build.search_nets.as_mut().unwrap();
+    let search = build.settings.get_mut::<NetSearch>().unwrap();
     search.space.names.push(NetName::MobileLike);
     search.space.expansions = vec![2, 4];
     let (plan, _) = run(&build, |_| 0, |_| false);

@@ -1,11 +1,11 @@
 //! Tests how the plan applies the training settings of a spec: strategies, batch size and initial weights.
 
-use super::super::testing::{build, ended, outcome, run, stored};
 use super::super::{Plan, Readiness, Stage, plan};
 use super::{ends_the_same, is_doomed};
 use crate::build::Build;
 use crate::explore::TrainedLink;
 use crate::methods::chain::Strategy;
+use crate::testing::{build, ended, outcome, run, stored};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::Timing;
@@ -340,11 +340,11 @@ proptest! {
 fn what_links_only_inherit_does_not_outrank_the_densest_format() {
     let build = build();
     for (slope, is_densest_best) in [(0.02, true), (-0.02, false)] {
-        let (done, _) = crate::plan::testing::run_with(
+        let (done, _) = crate::testing::run_with(
             &build,
             |_| 0,
             |task| {
-                let mut found = crate::plan::testing::outcome(task);
+                let mut found = crate::testing::outcome(task);
                 if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut found) {
                     let area = task.input.area_share(build.size);
                     trained.accuracy =

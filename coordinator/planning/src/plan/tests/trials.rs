@@ -1,10 +1,12 @@
 //! Tests trials in the plan: a new result can add trials, but never removes one that was planned.
 
-use super::super::testing::{ended, outcome, over_nets, run, run_with, searching};
 use super::super::{Plan, Stage, plan};
 use crate::build::{Amendment, Build};
 use crate::explore::{SearchFacts, SearchFound, TrialFacts, TrialStatus};
-use crate::search::{Algorithm, Budget, Halving, Hours, NetAlgorithm};
+use crate::methods::nets::settings::NetAlgorithm;
+use crate::methods::trials::settings::HyperSearch;
+use crate::search::{Algorithm, Budget, Halving, Hours};
+use crate::testing::{ended, outcome, over_nets, run, run_with, searching};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::task::{EpochRange, Outcome, Start, Task, TaskId, TrainTask};
 use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
@@ -129,7 +131,7 @@ fn the_format_is_the_most_accurate_that_was_trained_and_is_fast_enough() {
     // A time budget that excludes this format.
     let times = measured().map(|candidate| candidate.time_us);
     let fastest = times.min_by(f64::total_cmp).unwrap();
-    build.search_hyper.as_mut().unwrap().time = Some(TimeBudget::Micros(fastest));
+    build.settings.get_mut::<HyperSearch>().unwrap().time = Some(TimeBudget::Micros(fastest));
     let (plan, _) = run(&build, |_| 0, |_| false);
     let chosen = found(&plan).facts.format;
     let chosen = answer
@@ -139,7 +141,7 @@ fn the_format_is_the_most_accurate_that_was_trained_and_is_fast_enough() {
         .unwrap();
     assert!(chosen.measured && chosen.time_us <= fastest);
     // A budget that no format meets is refused before any training.
-    build.search_hyper.as_mut().unwrap().time = Some(TimeBudget::Micros(0.001));
+    build.settings.get_mut::<HyperSearch>().unwrap().time = Some(TimeBudget::Micros(0.001));
     let (plan, results) = run(&build, |_| 0, |_| false);
     let refused = plan.refused.unwrap();
     assert!(
@@ -175,7 +177,7 @@ fn a_search_ends_even_if_its_trials_fail() {
         let (plan, _) = run(&build, |_| 0, is_trial);
         assert!(plan.complete && found(&plan).facts.best.is_none());
         // Failed trials also use up a budget of epochs.
-        build.search_hyper.as_mut().unwrap().search.budget = Budget {
+        build.settings.get_mut::<HyperSearch>().unwrap().search.budget = Budget {
             epochs: Some(30),
             ..Budget::default()
         };
@@ -217,9 +219,9 @@ fn a_search_without_a_trial_that_learned_anything_says_so() {
             Some(outcome)
         };
         let build = Build {
-            search_nets: over_nets(NetAlgorithm::Random {}).search_nets,
             ..searching(Algorithm::Random {}, None)
-        };
+        }
+        .with(over_nets(NetAlgorithm::Random {}).search_nets().cloned().unwrap());
         let (plan, _) = run_with(&build, |_| 0, guess);
         assert!(plan.complete);
         assert_eq!(found(&plan).facts.best.is_some(), has_best, "{guessing}");
@@ -255,7 +257,7 @@ fn budgets_can_be_multiples_of_measured_times() {
     for time in [of_jpeg.as_str(), "1.2x fastest"] {
         let with = |time: TimeBudget| {
             let mut build = search.clone();
-            build.search_hyper.as_mut().unwrap().time = Some(time);
+            build.settings.get_mut::<HyperSearch>().unwrap().time = Some(time);
             build.times = vec![time];
             build
         };
@@ -312,7 +314,7 @@ fn a_search_stops_when_its_hours_are_used_up_and_continues_with_more() {
     let minutes = |minutes: f64| Some(Hours::new(minutes / 60.0).unwrap());
     let build = |budget: Budget| {
         let mut build = searching(Algorithm::Asha { eta: 3 }, None);
-        build.search_hyper.as_mut().unwrap().search.budget = budget;
+        build.settings.get_mut::<HyperSearch>().unwrap().search.budget = budget;
         build
     };
     let none = Budget::default();

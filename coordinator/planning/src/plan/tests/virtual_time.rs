@@ -2,9 +2,9 @@
 
 use crate::budget::{Limit, Spending};
 use crate::build::{Amendment, Build};
-use crate::plan::testing::outcome;
 use crate::plan::{Ended, Plan, Planned, Prices, Readiness, Ruling, Situation, Stage, plan};
 use crate::search::MachineTime;
+use crate::testing::outcome;
 use imgcalc_shared::task::{Outcome, Task, TaskId};
 use std::collections::BTreeMap;
 

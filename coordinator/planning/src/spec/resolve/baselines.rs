@@ -17,15 +17,6 @@ impl Spec {
         surroundings: &Surroundings,
         augment: &Augment,
     ) -> Result<Vec<Files>, FieldError> {
-        if let Some(qualities) = &self.profile.earlier_qualities {
-            if surroundings.dataset.has_jpeg_files {
-                return Ok(vec![Files::Source]);
-            }
-            let codecs = qualities.iter().map(|&quality| Codec::Jpeg(quality));
-            return Ok(codecs
-                .map(|codec| Files::Encoded(Encoding::divided(codec, 1)))
-                .collect());
-        }
         let refused = |files: Files| self.refused(surroundings, augment, files);
         let swept = self.swept()?;
         let named = self

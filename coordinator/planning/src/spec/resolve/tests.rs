@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::spec::testing::surroundings;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::Start;
 use imgcalc_shared::training::{Normalisation, Representation};
 
@@ -281,7 +280,7 @@ fn a_transformer_from_the_hub_fits_any_dataset_and_sizes_that_it_does_not_tile_a
         infeasible[0].1.to_string(),
         "the net does not take an input of 24x24"
     );
-    assert!(build.release() >= Release::E82cca72 && !build.can_have(infeasible[0].0));
+    assert!(!build.can_have(infeasible[0].0));
     assert_eq!(
         [build.scratch.learning_rate, build.transfer.learning_rate],
         [5e-5; 2]

@@ -5,8 +5,8 @@ use crate::report::scale::Scale;
 use crate::report::text::{escape, percent, time, trimmed};
 use imgcalc_client::table::tournament::{self, ABOUT_ENTRANTS};
 use imgcalc_planning::confirm::result::Winner;
+use imgcalc_planning::confirm::standings::Standings;
 use imgcalc_planning::explore::Answer;
-use imgcalc_planning::methods::tournament::findings::Standings;
 
 const HEADING: &str = "What would a faster or a slower net give?";
 const HEIGHT: f64 = 340.0;

@@ -6,7 +6,7 @@ use crate::report::plot::{Area, Axis, Mark, Plot, figure};
 use crate::report::scale::Scale;
 use crate::report::text::{number, percent};
 use imgcalc_planning::explore::{NetCandidate, NetSearchFacts};
-use imgcalc_planning::search::{NetScore, Reason};
+use imgcalc_planning::methods::nets::settings::{NetScore, Reason};
 
 const HEIGHT: f64 = 320.0;
 const AREA: Area = Area {

@@ -1,7 +1,8 @@
 //! A made-up search over nets.
 
 use imgcalc_planning::explore::{NetCandidate, NetSearchFacts};
-use imgcalc_planning::search::{Budget, NetAlgorithm, NetScore, Point, Reason, Value};
+use imgcalc_planning::methods::nets::settings::{NetAlgorithm, NetScore, Reason};
+use imgcalc_planning::search::{Budget, Point, Value};
 use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_shared::task::{EpochPoint, Proxies};
 use imgcalc_shared::training::{Net, ResnetStage};

@@ -169,7 +169,6 @@ class Build:
                     raise BuildError(f"build {self.id} was cancelled")
                 if status["state"] not in _OPEN:
                     if progress and status.get("lead"):
-                        # Earlier releases have no summary with short names.
                         lead = self._client._get(self._path("brief")).get("summary") or status["lead"]
                         lines = filter(None, [lead.get("gain"), lead["headline"], *lead["warnings"]])
                         print("\n" + "\n".join(lines), end="", file=sys.stderr)

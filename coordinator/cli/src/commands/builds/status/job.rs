@@ -5,7 +5,7 @@
 
 use super::{Args, attempts};
 use crate::show::job::status_text;
-use crate::show::{aliases, output};
+use crate::show::output;
 use imgcalc_client::job_status::JobStatus;
 use imgcalc_client::source::Source;
 use imgcalc_client::status::Status;
@@ -57,7 +57,7 @@ pub(super) async fn show(arguments: &Args, id: &BuildId, mut source: Source) -> 
         let pools = source.overview().await?.pools;
         value["budgets"] = json!(crate::show::budgets::budgets(&pools));
     }
-    arguments.output.print(&aliases::added(value), |_| {
+    arguments.output.print(&value, |_| {
         let tasks = status.attempts.as_deref().map(attempts);
         output::sections([status_text(&status), tasks.unwrap_or_default()])
     })

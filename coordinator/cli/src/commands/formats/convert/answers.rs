@@ -31,8 +31,7 @@ pub(super) struct Answers {
 pub(super) fn compare(view: &BuildView, sample: &[(String, [Picture; 2])]) -> anyhow::Result<Answers> {
     let build = &view.build;
     let setup = build
-        .model
-        .as_ref()
+        .model()
         .with_context(|| format!("build {} has no model", view.id))?;
     let folder = tempfile::tempdir().context("cannot create a folder in TMPDIR")?;
     for (pair, (_, inputs)) in sample.iter().enumerate() {

@@ -8,14 +8,8 @@ use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_coordinator::view::BuildView;
-use imgcalc_planning::build::Amendment;
 use imgcalc_planning::job::JobWork;
-use imgcalc_planning::plan::Readiness;
 use imgcalc_program::printable;
-use imgcalc_proto::to_wire;
-use imgcalc_proto::v1::AmendRequest;
-use imgcalc_proto::v1::builds_client::BuildsClient;
-use imgcalc_shared::task::ConvertTask;
 use serde_json::json;
 
 /// Neither the source nor `--out` needs to exist. `view` is the build of `--like`.
@@ -47,40 +41,15 @@ pub(super) async fn run(
         let meant = arguments.name.as_ref().unwrap_or(&view.build.name);
         jobs.retain(|(_, name)| name.is_empty() || name == meant);
     }
-    let mut amendments = unfinished_amendments(view);
-    hints.extend(
-        amendments
-            .iter()
-            .map(|(_, first)| format!("; there is one to {}", first.out)),
-    );
-    amendments.retain(|(_, first)| first.out == out);
     ensure!(
-        !jobs.is_empty() || !amendments.is_empty(),
+        !jobs.is_empty(),
         "there is no such unfinished conversion to {out}{}",
         printable(hints.concat())
     );
     for (id, _) in jobs {
         direct(&id.0, Some(Wanted::Cancel), None, target).await?;
     }
-    for (conversion, _) in amendments {
-        let why = "a user asked for that".into();
-        let request = AmendRequest {
-            build: view.id.to_string(),
-            amendment_json: to_wire(&Amendment::Withdraw { conversion, why }),
-        };
-        target.group().await?.call(BuildsClient::amend, request).await?;
-    }
     arguments.output.print(&json!({"complete": false, "withdrawn": true, "out": out}), |_| {
         format!("The conversion to {out} is withdrawn. What is done stays there, and the command without --withdraw continues.")
     })
-}
-
-/// The unfinished conversions that clients up to version 0.4.0 have added to a build: their positions and first tasks.
-fn unfinished_amendments(view: &BuildView) -> Vec<(usize, ConvertTask)> {
-    let mut open = view.plan().tasks;
-    open.retain(|planned| planned.status != Readiness::Done);
-    let conversions = view.build.conversions();
-    conversions
-        .filter(|(_, first)| open.iter().any(|planned| planned.task.is_beside(first)))
-        .collect()
 }

@@ -31,7 +31,7 @@ impl Args {
         let Some(number) = self.net else { return Ok(None) };
         let id = &view.id;
         ensure!(
-            view.build.tournament.is_some(),
+            view.build.tournament().is_some(),
             "--net needs a build of `imgcalc find --time`, which {id} is not"
         );
         let net = entrant(&view.build, &view.results, &view.plan(), number);
@@ -53,7 +53,7 @@ impl Args {
             note!("deploying the reference, which has the spec's own net and settings");
         } else if key.is_some() {
             // The summary of the package names the net.
-        } else if let Some(recipes) = answer.recipes.as_ref().filter(|_| view.build.joint.is_some()) {
+        } else if let Some(recipes) = answer.recipes.as_ref().filter(|_| view.build.joint().is_some()) {
             note!("the search has chosen {}", recipe::described_joint(&recipes.used));
         } else if let Some(recipes) = &answer.recipes {
             note!("deploying {}", recipe::described(&recipes.used));
@@ -80,7 +80,7 @@ impl Args {
         }
         if let Some(format) = self.resolved {
             ensure!(
-                spans(&plan.feasible, format) || view.build.joint.is_some() && view.build.can_have(format),
+                spans(&plan.feasible, format) || view.build.joint().is_some() && view.build.can_have(format),
                 "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
             );
             return Ok((Storage::Format(format), answer.confirmation));
@@ -118,7 +118,7 @@ impl Args {
             return Ok((Storage::Format(format), answer.confirmation));
         }
         ensure!(
-            view.build.joint.is_none() || answer.is_joint(),
+            view.build.joint().is_none() || answer.is_joint(),
             "build {id} has no answer yet; `imgcalc status {id}` shows why"
         );
         let confirmed_query = self.limits.confirmed_query(&answer)?;
@@ -127,7 +127,7 @@ impl Args {
             .as_ref()
             .and_then(|found| finalist_within(found, confirmed_query))
         {
-            let holds = if view.build.joint.is_some() {
+            let holds = if view.build.joint().is_some() {
                 ""
             } else {
                 ", and its confirmation holds"
@@ -140,7 +140,7 @@ impl Args {
             "the search of build {id} has not chosen a net yet; let it end, or name a format with --format"
         );
         ensure!(
-            view.build.joint.is_none(),
+            view.build.joint().is_none(),
             "build {id} has no tested package within these limits; leave them out for its answer, or run `imgcalc find` with another --time"
         );
         if let Some(warning) = speedup::about_unpacked_baseline(&answer)

@@ -130,7 +130,7 @@ impl<'a> Deployment<'a> {
 
         let confirmed = confirmation
             .as_ref()
-            .and_then(|found| request.confirmed(results, found, storage));
+            .and_then(|found| request.confirmed(results, &plan, found, storage));
         let confirmation = confirmation.filter(|_| confirmed.is_some());
         let ready = entrant
             .or(confirmed)
@@ -138,6 +138,7 @@ impl<'a> Deployment<'a> {
         let mut limit = LossLimit::new(
             build,
             results,
+            &plan,
             confirmation.as_ref(),
             &manifest,
             arguments.lose,
@@ -315,7 +316,7 @@ impl<'a> Deployment<'a> {
             ..
         } = *self;
         let build = &self.before.build;
-        let is_tournament = build.tournament.is_some();
+        let is_tournament = build.tournament().is_some();
         let (file, incremental) = publish::all(
             order,
             delivery,
@@ -342,9 +343,9 @@ impl<'a> Deployment<'a> {
             || confirmation
                 .as_ref()
                 .map_or(!is_tournament && manifest.splits.test > 0, |found| found.unseen);
-        let of_search = confirmation
-            .as_ref()
-            .and_then(|found| found.joint.as_ref()?.time_us_max);
+        // The final test has timed the reference again, and its limit holds for every net of the search.
+        let tested = self.plan.findings.confirmation.as_ref();
+        let of_search = tested.and_then(|found| found.joint.as_ref()?.time_us_max);
         let time_us_max = of_search.or(self
             .plan
             .findings
@@ -357,7 +358,7 @@ impl<'a> Deployment<'a> {
             .rows
             .last()
             .and_then(|row| Some(row.time_us? / time_us_max?));
-        let share_of_limit = match (build.joint.and_then(|joint| joint.time), gain) {
+        let share_of_limit = match (build.joint().and_then(|joint| joint.time), gain) {
             // The reference was timed in turns with the package, so a slower machine is no miss.
             (Some(TimeBudget::Times(factor, Reference::Jpeg)), Some(gain)) => {
                 share_of_limit.map(|share| share.min((factor * gain.speedup).recip()))

@@ -16,7 +16,6 @@ use imgcalc_coordinator::replica::log::{Entry, EntryKind, FolderDisk, HardState,
 use imgcalc_coordinator::view::needs;
 use imgcalc_data::local_files::sync_folder;
 use imgcalc_planning::build::BuildId;
-use imgcalc_planning::plan::plan;
 use imgcalc_program::note;
 use imgcalc_shared::digest::Digest;
 use serde_json::{Value, json};
@@ -141,10 +140,9 @@ fn describe(state: &State, old: &str, new: &BuildId, summary: &mut Summary) {
         summary.left_out.push(Item::new("profile", old, why));
         return;
     };
-    let Some(search) = build.build.search() else {
+    let Some(plan) = state.plan(new) else {
         return;
     };
-    let plan = plan(search, state);
     if plan.complete || *ending != Ending::Done {
         return;
     }

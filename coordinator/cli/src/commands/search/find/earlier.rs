@@ -58,8 +58,8 @@ impl Args {
         for (id, _) in searches.into_iter().rev().filter(|(id, _)| id.name() == name) {
             let build = source.view(&id).await?.build;
             if self.is_for_tournament
-                && build.tournament.is_some()
-                && build.joint.and_then(|joint| joint.time) == self.time
+                && build.tournament().is_some()
+                && build.joint().and_then(|joint| joint.time) == self.time
             {
                 self.earlier.own = with_ancestors(&mut source, id).await?;
                 break;
@@ -112,7 +112,7 @@ impl Args {
             .stored_format()
             .map_or(build.size, |format| format.plane(build.size));
         let seconds = view.spending.seconds + stored_previous(view).map_or(0.0, |previous| previous.seconds);
-        let has_same_limit = build.joint.and_then(|joint| joint.time) == self.time;
+        let has_same_limit = build.joint().and_then(|joint| joint.time) == self.time;
         Ok(Previous {
             build: id.to_string(),
             weights: weights_name(&facts),
@@ -158,7 +158,7 @@ async fn with_ancestors(source: &mut Source, id: BuildId) -> anyhow::Result<Vec<
 }
 
 pub(super) fn stored_previous(view: &BuildView) -> Option<&Previous<WeightsFacts>> {
-    view.build.tournament.as_ref()?.previous.as_ref()
+    view.build.tournament()?.previous.as_ref()
 }
 
 /// What the spec of this search has had as `[search.previous]`.

@@ -2,8 +2,8 @@
 
 use imgcalc_client::spec_file::{self, SpecFile};
 use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::methods::joint::settings::JointSearch;
 use imgcalc_planning::methods::tournament::settings::Previous;
-use imgcalc_planning::search::JointSearch;
 use imgcalc_planning::spec::{DatasetFacts, net_table, preset};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::training::{Net, WholeNet};

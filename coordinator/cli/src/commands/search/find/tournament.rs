@@ -98,7 +98,7 @@ impl Args {
             .filter(|(id, _)| id.name() == name)
         {
             let build = source.view(id).await?.build;
-            if build.joint.is_some() && build.tournament.is_none() {
+            if build.joint().is_some() && build.tournament().is_none() {
                 return Ok(false);
             }
         }

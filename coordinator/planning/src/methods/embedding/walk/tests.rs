@@ -37,7 +37,7 @@ fn each_bucket_gives_the_format_that_agrees_most_with_the_mean() {
     ];
     let rows = rows(&all.map(|(text, angle, _)| (text, angle)));
     let costs = all.map(|(text, _, time)| cost(text, time));
-    let steps = trace(&rows, format("1x1-b8-k8-q20"), &costs, 3, Release::V0_3).unwrap();
+    let steps = trace(&rows, format("1x1-b8-k8-q20"), &costs, 3, true).unwrap();
     let found: Vec<(String, usize, usize, usize)> = steps
         .iter()
         .map(|step| (step.format.to_string(), step.bucket, step.rank, step.of))
@@ -73,7 +73,7 @@ fn a_coarser_factor_wins_only_in_stored_builds() {
     ];
     let rows = rows(&all.map(|(text, angle, _)| (text, angle)));
     let costs = all.map(|(text, _, time)| cost(text, time));
-    for (rules, factor) in [(Release::V0_3, 20), (Release::A55b8344, 50)] {
+    for (rules, factor) in [(true, 20), (false, 50)] {
         let steps = trace(&rows, rows[0].format, &costs, 1, rules).unwrap();
         assert_eq!(best_within(&steps, 20.0).unwrap().format.quant().factor(), factor);
     }
@@ -89,7 +89,7 @@ fn every_family_has_the_same_weight_in_the_mean() {
         ("1x1-b16-k16-q20", 60.0),
     ]);
     let costs = [cost("1x1-b16-k16-q20", 9.0), cost("1x1-b8-k3-q20", 5.0)];
-    let steps = trace(&rows, format("1x1-b16-k16-q20"), &costs, 2, Release::V0_3).unwrap();
+    let steps = trace(&rows, format("1x1-b16-k16-q20"), &costs, 2, true).unwrap();
     let [densest, other] = &steps[..] else {
         panic!("{steps:?}");
     };
@@ -101,7 +101,7 @@ fn invalid_vectors_and_costs_are_refused() {
     let good = rows(&[("1x1-b8-k8-q20", 0.0), ("1x1-b8-k1-q20", 10.0)]);
     let costs = [cost("1x1-b8-k8-q20", 9.0), cost("1x1-b8-k1-q20", 1.0)];
     let densest = format("1x1-b8-k8-q20");
-    let walk = |rows: &[FormatVector], costs: &[FormatCost]| trace(rows, densest, costs, 2, Release::V0_3);
+    let walk = |rows: &[FormatVector], costs: &[FormatCost]| trace(rows, densest, costs, 2, true);
     assert!(walk(&good, &costs).is_ok());
     let (no_time, no_vector) = (
         TraceError::NoTime { format: densest },
@@ -167,7 +167,7 @@ proptest! {
         count in 1_usize..20,
     ) {
         let densest = rows[0].format;
-        let steps = trace(&rows, densest, &costs, count, Release::V0_3).unwrap();
+        let steps = trace(&rows, densest, &costs, count, true).unwrap();
         prop_assert_eq!(steps[0].format, densest);
         prop_assert!(steps.windows(2).all(|pair| pair[1].time_us <= pair[0].time_us));
 
@@ -193,16 +193,16 @@ proptest! {
     #[test]
     fn a_walk_does_not_depend_on_the_order_of_its_inputs((rows, costs) in formats(), count in 1_usize..20) {
         let densest = rows[0].format;
-        let steps = trace(&rows, densest, &costs, count, Release::V0_3).unwrap();
+        let steps = trace(&rows, densest, &costs, count, true).unwrap();
         let (mut rows, mut costs) = (rows, costs);
         rows.reverse();
         costs.reverse();
-        prop_assert_eq!(trace(&rows, densest, &costs, count, Release::V0_3).unwrap(), steps);
+        prop_assert_eq!(trace(&rows, densest, &costs, count, true).unwrap(), steps);
     }
 
     #[test]
     fn more_time_never_gives_a_format_that_is_less_like_the_densest((rows, costs) in formats(), count in 1_usize..20) {
-        let steps = trace(&rows, rows[0].format, &costs, count, Release::V0_3).unwrap();
+        let steps = trace(&rows, rows[0].format, &costs, count, true).unwrap();
         let cosines = (0..60).filter_map(|time| Some(highest_within(&steps, f64::from(time), |step| step.to_densest)?.to_densest));
         let cosines: Vec<f64> = cosines.collect();
         prop_assert!(cosines.windows(2).all(|pair| pair[0] <= pair[1]));

@@ -1,5 +1,6 @@
 //! What fresh random samples of a folder prove about a student. [`guard`] decides; this gathers its images from a table's rounds.
 
+use crate::confirm::recall::Classes;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

@@ -1,5 +1,6 @@
 //! From the runs of all steps to the answer of a search for a faster model.
 
+use crate::confirm::recall::Classes;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::{Answer, Calibration, Model};
@@ -288,6 +289,7 @@ impl Steps {
             converted: each.collect(),
             usage: self.usage,
             has_fine_thresholds: true,
+            other_proof: request.detours.replacement(),
             changes_per_risk: (!request.counts_changes()
                 && !setup.outputs.is_empty()
                 && setup.model.has_probabilities())

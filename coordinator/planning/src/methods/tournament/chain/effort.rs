@@ -9,7 +9,7 @@ use imgcalc_shared::task::{Codec, Input, TableTask};
 const CHAIN_SHARE: f64 = 0.18;
 const SCORE_SHARE: f64 = 0.004;
 /// The fewest and the most validation images that choose.
-pub(in crate::methods::tournament) const CHOOSING_IMAGES: [u32; 2] = [200, 2_000];
+pub(crate) const CHOOSING_IMAGES: [u32; 2] = [200, 2_000];
 /// A link's training needs no more images than this, nor more than two epochs.
 const LINK_IMAGES_MAX: f64 = 20_000.0;
 /// The validation images at the end of that training. They only show that it has not diverged.

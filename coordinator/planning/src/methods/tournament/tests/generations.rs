@@ -1,7 +1,7 @@
 //! Branches, and the end of a search that has stopped improving.
 
 use super::{Run, lineage, trainings};
-use crate::methods::tournament::findings::EarlyEnd;
+use crate::confirm::standings::EarlyEnd;
 use crate::methods::tournament::testing::QUARTER;
 use imgcalc_shared::task::{Outcome, Task, TrainTask};
 use imgcalc_shared::training::WholeNet;

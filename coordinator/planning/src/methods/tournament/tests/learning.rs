@@ -2,6 +2,7 @@
 
 use super::{Run, lineage, never_diverging, trainings};
 use crate::methods::tournament::settings::Previous;
+use crate::methods::tournament::settings::Tournament;
 use crate::plan::Plan;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::WeightsFacts;
@@ -39,7 +40,7 @@ fn with_unlabelled(budget: f64, change: fn(&Task, Outcome) -> Option<Outcome>) -
     let mut run = Run::usual(budget);
     run.change = change;
     run.build.images.train = 200;
-    run.build.tournament.as_mut().unwrap().unlabelled = Some(Unlabelled {
+    run.build.settings.get_mut::<Tournament>().unwrap().unlabelled = Some(Unlabelled {
         dataset: Digest::of(b"unlabelled"),
         images: 1_000_000,
     });
@@ -173,7 +174,7 @@ fn an_earlier_winner_has_no_rivals_unless_the_budget_is_larger_or_it_does_not_su
         let mut run = Run::usual(300.0);
         run.change = never_diverging;
         let id = run.build.id();
-        run.build.tournament.as_mut().unwrap().previous = Some(Previous {
+        run.build.settings.get_mut::<Tournament>().unwrap().previous = Some(Previous {
             build: "earlier-12345678".into(),
             weights: WeightsFacts {
                 net: if side == 224 {

@@ -1,0 +1,7 @@
+//! Ways to rank nets without training each. No other module of the engine uses them.
+
+mod proxies;
+mod supernet;
+
+pub use proxies::proxies;
+pub use supernet::supernet;
