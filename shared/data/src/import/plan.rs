@@ -76,7 +76,7 @@ impl Plan {
             choose(source, part, order, options, &mut spare)
         });
         let mut left_out = None;
-        let may_leak = options.keeps_splits || options.is_for_proof() && !source.groups.is_empty();
+        let may_leak = options.keeps_splits || options.groups_near_duplicates() && !source.groups.is_empty();
         if let Some(part) = source.held_out().filter(|_| may_leak) {
             ensure!(
                 options.split.test == 0 || !options.keeps_splits,
@@ -93,8 +93,7 @@ impl Plan {
             None => Vec::new(),
         };
         source.check_store()?;
-        let compares = options.groups_near_duplicates(source.held_out().is_some());
-        let mut near_duplicates = match readers.filter(|_| compares) {
+        let mut near_duplicates = match readers.filter(|_| options.groups_near_duplicates()) {
             Some((readers, observer)) => NearDuplicates::find(source, &ids, &copies, readers, observer)?,
             None => NearDuplicates::default(),
         };

@@ -172,14 +172,8 @@ impl Options {
     }
 
     /// Whether the dataset is for a proof: that of `find`, or one with a model.
-    pub(crate) fn is_for_proof(&self) -> bool {
+    pub(crate) fn groups_near_duplicates(&self) -> bool {
         (self.sample.is_some() || self.originals) && self.holds_out()
-    }
-
-    /// Whether pixels are compared. A plain import keeps the splits of a source that has some.
-    pub(crate) fn groups_near_duplicates(&self, has_splits: bool) -> bool {
-        let wants_groups = self.labels.group_column.as_deref() != Some("none");
-        self.is_for_proof() || self.holds_out() && wants_groups && !has_splits
     }
 
     /// Whether the dataset is for `find --model`, whose test must stand for all groups.

@@ -17,11 +17,6 @@ fn gz(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// For images that are numbered, and so look alike.
-fn ungrouped(options: &mut Options) {
-    options.labels.group_column = Some("none".into());
-}
-
 fn pack(folder: &Path) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -49,7 +44,7 @@ fn labels_of_16_bits_carry_a_thousand_classes_and_each_class_is_divided_among_th
     let path = folder.path().join("train-labels-idx1-ubyte");
     write(&path, &labels);
     let base = Base::open("memory://").unwrap();
-    let manifest = import(&base, folder.path(), ungrouped).unwrap();
+    let manifest = import(&base, folder.path(), |_| {}).unwrap();
     assert_eq!((manifest.classes.len(), manifest.splits.train), (1000, 4000));
     let mut validation = dataset::load_labels(&base, &manifest).unwrap().split_off(4000);
     validation.sort_unstable();
@@ -78,7 +73,6 @@ fn the_first_images_of_each_divided_split_have_the_classes_in_proportion() {
     );
     let base = Base::open("memory://").unwrap();
     let manifest = import(&base, folder.path(), |options| {
-        ungrouped(options);
         options.split = "60/20/20".parse().unwrap()
     })
     .unwrap();
@@ -175,7 +169,6 @@ fn size_colour_classes_and_limit_are_options() {
     );
     std::fs::remove_file(folder.path().join("t10k-images-idx3-ubyte")).unwrap();
     let manifest = import(&base, folder.path(), |options| {
-        ungrouped(options);
         options.split = "70/20/10".parse().unwrap()
     })
     .unwrap();
@@ -281,7 +274,6 @@ fn folders_of_torchvision_and_emnist_are_imported() {
     let base = Base::open("memory://").unwrap();
     emnist(&folder.path().join("EMNIST/raw"), "letters", 26);
     let manifest = import(&base, folder.path(), |options| {
-        ungrouped(options);
         options.classes = ('A'..='Z').map(String::from).collect();
     })
     .unwrap();

@@ -1,4 +1,4 @@
-//! An import keeps near-duplicates in one split and in one group.
+//! An import for a proof keeps near-duplicates in one split and in one group.
 
 use crate::data_support::sources::options;
 use crate::data_support::{jpeg, png, write};
@@ -76,13 +76,11 @@ fn only_near_duplicates_change_a_dataset_and_the_former_one_is_kept() {
         sample: None,
         ..options.clone()
     };
-    let mut ungrouped = plain.clone();
-    ungrouped.labels.group_column = Some("none".into());
     draw(folder.path(), 0..10, 0..1);
-    assert_eq!(import(&base, &ungrouped), import(&base, &options));
+    assert_eq!(import(&base, &plain), import(&base, &options));
 
     draw(folder.path(), 0..10, 1..4);
-    let former = import(&base, &ungrouped);
+    let former = import(&base, &plain);
     let [train, validation, _] = scenes_of_splits(&base, &former);
     assert!(former.groups.is_none() && !train.is_disjoint(&validation));
     let outcome = imgcalc_data::import::run(&base, &options, &()).unwrap();
@@ -94,7 +92,7 @@ fn only_near_duplicates_change_a_dataset_and_the_former_one_is_kept() {
     );
     assert_eq!((manifest.near_duplicates(), groups(&base, &manifest)), (30, 10));
     assert!(says(&manifest, "in 10 groups: 30") && !manifest.has_named_groups());
-    assert_eq!(import(&Base::open("memory://").unwrap(), &plain), manifest);
+    assert_eq!(import(&Base::open("memory://").unwrap(), &options), manifest);
 }
 
 #[test]
