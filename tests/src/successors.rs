@@ -72,7 +72,8 @@ pub fn predict(sandbox: &Sandbox, start: impl Fn(&mut Command) -> Running, logs:
         "predict",
         "many",
         "--model=classifier.onnx",
-        "--range=1",
+        "--mean=0.485,0.456,0.406",
+        "--std=0.229,0.224,0.225",
         "--json",
     ];
     let running =

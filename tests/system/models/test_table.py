@@ -248,7 +248,7 @@ def test_a_detector_s_objects_all_stay_and_get_the_names_of_their_ids():
     logits = torch.full((1, 400, 91), -9.0)
     logits[..., 18] = 3
     export_fixed({"dets": torch.full((1, 400, 4), 0.5), "labels": logits})
-    options = {"model": "net.onnx", "out": "t.jsonl", "mean": 0.5, "program": COMMAND[0]}
+    options = {"model": "net.onnx", "out": "t.jsonl", "mean": 0.5, "std": 0.5, "program": COMMAND[0]}
     with pytest.raises(imgcalc.PredictError, match="91 classes, but 80 names"):
         imgcalc.predict("a.jpg", model_classes=[f"class {number}" for number in range(80)], **options)
     imgcalc.predict("a.jpg", model_classes={1: "person", 18: "dog", 90: "toothbrush"}, **options)

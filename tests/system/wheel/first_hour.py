@@ -198,7 +198,8 @@ def a_predictor_warns_of_what_it_assumes():
     Image.new("I;16", (64, 64), 4000).save("deep.png")
     with warnings.catch_warnings(record=True) as said:
         warnings.simplefilter("always")
-        predictor = imgcalc.Predictor("m.onnx", kind="classifier", mean=[0.485, 0.456, 0.406], threshold=0.9, model_classes=["a", "b, c", "d"])
+        levels = {"mean": [0.485, 0.456, 0.406], "std": [0.229, 0.224, 0.225]}
+        predictor = imgcalc.Predictor("m.onnx", kind="classifier", **levels, threshold=0.9, model_classes=["a", "b, c", "d"])
         (answer,) = predictor.predict(["deep.png"])
     assert predictor.classes[1] == "b, c" and answer.name is None and answer.confidence < 0.9
     assert "--resize stretch" in str(said[0].message) and "white=" in str(said[1].message)
