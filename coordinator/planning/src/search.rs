@@ -29,8 +29,8 @@
 //! Hyperband, trials then run in a different order, so an epoch limit can cut off a different trial.
 //!
 //! A search over nets chooses from a [`NetSpace`]: at random, by scores of untrained nets, by accuracy with
-//! shared weights, or by a [`Predictor`] fitted to the nets trained so far. [`NetSearch::draw_candidates`]
-//! draws the candidates, and [`NetSearch::choose`] chooses which of them to train.
+//! shared weights, or by a [`Predictor`] fitted to the nets trained so far. `NetSearch::draw_candidates`
+//! draws the candidates, and `NetSearch::choose` chooses which of them to train.
 
 mod bayes;
 mod check;

@@ -16,7 +16,7 @@ use imgcalc_shared::training::{Net, Representation, WholeNet};
 /// What the base has of the things that a tournament learns from, beside the dataset and the shelf.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SourcesToLearn {
-    /// [`DINO`].
+    /// `DINO`.
     pub teacher: Option<ScriptFacts>,
     /// The dataset of `search.unlabelled`.
     pub unlabelled: Option<DatasetFacts>,
@@ -37,7 +37,7 @@ impl Spec {
         WholeNet::SHELF.into_iter().filter(is_wanted).collect()
     }
 
-    /// Whether [`DINO`] may teach. A spec that names its shelf wants no other pretrained net.
+    /// Whether `DINO` may teach. A spec that names its shelf wants no other pretrained net.
     pub fn allows_dino(&self) -> bool {
         !self.shelf().is_empty() && self.search.shelf.is_none() && self.net.detector().is_none()
     }
