@@ -59,8 +59,9 @@ pub(crate) fn check_sealed(example: &Example) {
     };
     if build.unfit(&deploy).is_none() && run.build.width.is_some() {
         build.amend(&deploy);
-        assert!(!answer.plan(&build, &run.results).complete, "{}", example.name);
         run.build.amend(&deploy);
+        let is_trained = plan(&run.build, &run.results).complete;
+        assert_eq!(answer.plan(&build, &run.results).complete, is_trained);
         let planned = run.finish(|_, _| {});
         // Unlike a coordinator, a run holds a delivery to the budget.
         if planned.refused.is_some() {
