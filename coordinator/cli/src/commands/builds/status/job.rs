@@ -78,6 +78,7 @@ fn empty_search() -> Value {
         "lead": null, "confirmation": null, "guessing": null, "control": null, "design": null, "embedding": null,
         "sensitivity": null, "nets": null, "search": null, "chain": [], "strategies": [], "budgets": [],
         "bytes_read": 0, "bytes_beside": BytesRead::default(), "batch_size": 0, "times_doubtful": 0,
+        "best_so_far": null,
     })
 }
 
