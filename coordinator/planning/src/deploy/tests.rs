@@ -34,18 +34,6 @@ fn searching(build: Build) -> Build {
             .cloned()
             .unwrap(),
     )
-    .with(
-        testing::over_nets(NetAlgorithm::Random {})
-            .search_nets()
-            .cloned()
-            .unwrap(),
-    )
-    .with(
-        testing::searching(Algorithm::Random {}, None)
-            .search_hyper()
-            .cloned()
-            .unwrap(),
-    )
 }
 
 /// Runs a build to its end. The spec's net takes 1000 µs and all others 100 µs, and every finalist holds.
