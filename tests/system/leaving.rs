@@ -80,6 +80,16 @@ for name, height, width in json.load(open('cases.json')):
             module['prepare'](PIL.Image.new(mode, image.size, 4000))
 ";
 
+const COMPARE_STORED: &str = "
+import json, numpy, PIL.Image, runpy
+for name, channels in json.load(open('cases.json')):
+    pixels = numpy.fromfile(name + '.pixels', 'u1').reshape(48, 96, channels)
+    prepared = runpy.run_path(name + '.py')['prepare'](PIL.Image.fromarray(pixels.squeeze())).permute(1, 2, 0).numpy() * 255
+    expected = numpy.fromfile(name + '.picture', 'u1').reshape(pixels.shape)
+    lost, error = abs(expected - pixels.astype(int)).mean(), abs(prepared.clip(0, 255) - expected).mean()
+    assert lost > 2 and error < 0.4, (name, lost, error)
+";
+
 pub fn python(sandbox: &Sandbox, program: &str) -> String {
     let mut command = sandbox.marked(Command::new(&python_with_nets()[0].1), &["-c", program]);
     programs::start(command.envs(python_with_nets()))
@@ -354,4 +364,43 @@ fn the_module_for_pytorch_resizes_an_image_as_the_import_does() {
     }
     std::fs::write(sandbox.path("cases.json"), json!(names).to_string()).unwrap();
     python(&sandbox, COMPARE_PICTURES);
+}
+
+#[test]
+fn the_module_for_pytorch_gives_its_net_the_picture_that_the_format_keeps() {
+    let sandbox = Sandbox::new();
+    let net = serde_json::from_value(json!({"name": "truncated", "whole": "resnet18", "stride": 8})).unwrap();
+    let representation = Representation::Picture(Normalisation {
+        mean: [0.4; 3],
+        std: [0.25; 3],
+    });
+    let cases = [
+        ("1x1-b8-k8-q20", 1),
+        ("1x1-b12-square-k12.3.3-q5.8.8-g200-z30", 3),
+        (
+            "1x1-b16-square-k16-q8-z20-tgba9889c.cacbdgik.b9cbdhko-p66667.65456.64456.65456.66666",
+            3,
+        ),
+    ];
+    let mut random = Random::new(1, "pixels");
+    for (name, channels) in cases {
+        let package = package(name, channels);
+        let format = package.format;
+        let count = SIZE.height * SIZE.width * u32::from(channels);
+        let samples = (0..count).map(|_| 64 + random.below(128) as u8).collect();
+        let picture = Picture::new(SIZE, channels, samples).unwrap();
+        let mut transform = Transform::new(format.family(), SIZE, channels).unwrap();
+        let values = transform.values(&picture, format).unwrap();
+        let kept = transform.picture(&values, format.keep(), format.quant()).unwrap();
+        let module = torch_module::of(&package, &net, &representation).unwrap();
+        for (extension, bytes) in [
+            ("pixels", picture.samples),
+            ("picture", kept.samples),
+            ("py", module.into()),
+        ] {
+            std::fs::write(sandbox.path(&format!("{name}.{extension}")), bytes).unwrap();
+        }
+    }
+    std::fs::write(sandbox.path("cases.json"), json!(cases).to_string()).unwrap();
+    python(&sandbox, COMPARE_STORED);
 }

@@ -53,7 +53,7 @@ enum Verb {
     Build(build::Args),
     /// Run one coordinator of a group.
     ///
-    /// `serve` is another name for this command. To serve a net, use `imgcalc host`.
+    /// To serve a net, use `imgcalc host`.
     Coordinator(coordinator::Args),
     /// Submit a build to a group of coordinators.
     Submit(submit::Args),

@@ -1,6 +1,8 @@
 //! Writes a built-in classifier as a Python module that needs none of this project's code. Its parameters have the names of the stored
 //! weights.
 
+mod stored;
+
 use crate::lead::reading::literal;
 use imgcalc_shared::fit::{self, Geometry};
 use imgcalc_shared::format::Size;
@@ -40,9 +42,14 @@ fn preparation(package: &Package) -> Option<String> {
         Geometry::Model(_) => return None,
     };
     let mode = if package.channels == 1 { "L" } else { "RGB" };
+    let (storing, picture) = if package.reads_pixels() {
+        (String::new(), "pixels")
+    } else {
+        (stored::function(package), "stored(pixels)")
+    };
     Some(format!(
-        r#"def prepare(image: PIL.Image.Image) -> torch.Tensor:
-    """An 8-bit image of any size, resized as the training images were, as CHANNELS × HEIGHT × WIDTH."""
+        r#"{storing}def prepare(image: PIL.Image.Image) -> torch.Tensor:
+    """An 8-bit image of any size, resized and stored as the training images were, as CHANNELS × HEIGHT × WIDTH."""
     if image.mode.startswith(("I", "F")):
         raise ValueError(f"this image has the mode {{image.mode}}; scale it to 8 bits first, with the white level of the import")
     # Unlike `exif_transpose`, this survives other tags of a wrong type. Pillow turns a TIFF file as it loads it.
@@ -55,8 +62,8 @@ fn preparation(package: &Package) -> Option<String> {
     image = PIL.Image.alpha_composite(PIL.Image.new("RGBA", image.size, "white"), image).convert("{mode}")
     if image.size != {size}:
         image = {fitting}
-    image = image.resize((WIDTH, HEIGHT), PIL.Image.LANCZOS)
-    return torch.tensor(numpy.atleast_3d(image)).permute(2, 0, 1) / 255
+    pixels = torch.tensor(numpy.atleast_3d(image)).permute(2, 0, 1)
+    return {picture}.float() / 255
 
 
 "#

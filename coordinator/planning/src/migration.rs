@@ -146,3 +146,10 @@ pub(crate) fn as_of(release: Release, mut build: Build) -> Build {
     }
     as_released(build)
 }
+
+/// Gives a build the students of version 0.3.0, whose cascade was not timed.
+#[cfg(test)]
+pub(crate) fn unmeasure(build: &mut Build) {
+    let setup = build.settings.get_mut::<crate::methods::model::ModelSetup>();
+    setup.unwrap().faster.as_mut().unwrap().is_measured = false;
+}

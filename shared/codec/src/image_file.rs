@@ -24,7 +24,7 @@ use std::sync::MutexGuard;
 pub use jpeg::{Jpeg, first_picture as jpeg, is_jpeg};
 pub use levels::{opaque, white_for};
 pub use limits::BadImage;
-pub use orientation::stated_orientation;
+pub use orientation::{exif_of_png, stated_orientation};
 pub use others::{decoder_of, orientation_of};
 pub use scaled::ScaledReader;
 

@@ -16,6 +16,7 @@ mod earlier;
 mod groups;
 mod known;
 mod large_groups;
+mod leaks;
 mod near_duplicates;
 mod originals;
 mod plan;

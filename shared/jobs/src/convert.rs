@@ -82,6 +82,9 @@ pub struct Request {
     /// Whether files with positions that cannot be moved are copied, instead of stopping the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub copy_labels: bool,
+    /// Whether the result says where its images were taken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_places: bool,
 }
 
 /// One round of a conversion: all that the result lacked when the round began.
@@ -252,6 +255,7 @@ impl Conversion {
             conversion: self,
             inventory: &self.input.inventory,
             draw: None,
+            keeps_places: self.request.keeps_places,
         }
     }
 

@@ -5,7 +5,7 @@ use crate::time_budget::TimeBudget;
 use serde::{Deserialize, Serialize};
 
 /// A finalist was within the time when it was chosen. It still counts as such if the last timing is up to this factor above.
-const TIMING_NOISE: f64 = 1.1;
+pub const TIMING_NOISE: f64 = 1.1;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct JointFindings {

@@ -175,6 +175,18 @@ fn every_record_of_a_rotation_is_applied_but_a_stored_file_keeps_its_pixels() {
         .unwrap();
     page.write_data(&[9; 40 * 30 * 3]).unwrap();
     let xmp: &[u8] = b"http://ns.adobe.com/xap/1.0/\0";
+    let mut of_magick = Vec::new();
+    let mut encoder = png::Encoder::new(&mut of_magick, 40, 30);
+    let digits = String::from_iter(short.iter().map(|byte| format!("{byte:02x}")));
+    let text = format!("\nexif\n{:8}\n457869660000\n{digits}\n", short.len() + 6);
+    encoder
+        .add_ztxt_chunk("Raw profile type exif".into(), text)
+        .unwrap();
+    encoder
+        .write_header()
+        .unwrap()
+        .write_image_data(&[9; 40 * 30])
+        .unwrap();
     for (file, is_odd) in [
         (in_jpeg(&[b"Exif\0\0", &short]), false),
         (in_jpeg(&[b"Exif\0\0", &long]), true),
@@ -182,6 +194,7 @@ fn every_record_of_a_rotation_is_applied_but_a_stored_file_keeps_its_pixels() {
         (in_jpeg(&[xmp, b"<tiff:Orientation>6</tiff:Orientation>"]), true),
         (webp, true),
         (png, true),
+        (of_magick, true),
         (tiff.into_inner(), true),
     ] {
         let decoded = decode(&file, None, None).unwrap();

@@ -84,20 +84,27 @@ impl NearDuplicates {
         self.groups.is_empty() && self.left_out.is_empty() && self.chained.is_empty()
     }
 
-    /// Takes out the images of the source's last part that have a near-duplicate in another, unless their group is `divided`.
+    /// Takes out the images of a held-out part that have a near-duplicate in an earlier one, unless their group is `divided`.
     /// Returns their indices.
-    pub(super) fn leave_out_seen(&mut self, last: Part, divided: &BTreeSet<Id>) -> BTreeSet<u32> {
+    pub(super) fn leave_out_seen(&mut self, held_out: Part, divided: &BTreeSet<Id>) -> BTreeSet<u32> {
         for group in self
             .groups
             .iter_mut()
-            .filter(|group| group[0].0 != last && !divided.contains(&group[0]))
+            .filter(|group| group[0].0 != held_out && !divided.contains(&group[0]))
         {
             let first = group[0];
-            let seen = group.extract_if(.., |(part, _)| *part == last);
+            let seen = group.extract_if(.., |(part, _)| *part == held_out);
             self.left_out.extend(seen.map(|id| [id, first]));
         }
         self.groups.retain(|group| group.len() > 1);
-        self.left_out.iter().map(|[(_, index), _]| *index).collect()
+        self.left_out_of(held_out).map(|[(_, index), _]| index).collect()
+    }
+
+    fn left_out_of(&self, part: Part) -> impl Iterator<Item = [Id; 2]> {
+        self.left_out
+            .iter()
+            .copied()
+            .filter(move |[own, _]| own.0 == part)
     }
 
     /// Changes the numbers of these images' groups, so that near-duplicates share theirs.
@@ -122,16 +129,20 @@ impl NearDuplicates {
             .groups
             .iter()
             .flat_map(|group| group[1..].iter().map(|&id| [id, group[0]]));
-        let last = source.held_out().unwrap_or(Part::Test).name();
+        let left_out = |part: Part| {
+            let what = format!(
+                "{} images left out, because another split has a near-duplicate",
+                part.name()
+            );
+            note(&what, self.left_out_of(part).map(named))
+        };
         let notes = [
             note(
                 &Note::about_near_duplicates(self.groups.len(), !source.groups.is_empty()),
                 pairs.clone().map(named),
             ),
-            note(
-                &format!("{last} images left out, because another split has a near-duplicate"),
-                self.left_out.iter().copied().map(named),
-            ),
+            left_out(Part::Validation),
+            left_out(Part::Test),
             note(CHAINED, self.chained.iter().copied().map(name)),
             note(INSEPARABLE, pairs.filter(|_| self.are_inseparable).map(named)),
         ];

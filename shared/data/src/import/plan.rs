@@ -2,8 +2,8 @@
 
 use super::copies::{self, Id};
 use super::earlier::Roles;
-use super::large_groups;
 use super::near_duplicates::{NearDuplicates, is_warning};
+use super::{large_groups, leaks};
 use crate::Observer;
 use crate::sources::note::note;
 use crate::sources::options::Options;
@@ -75,14 +75,15 @@ impl Plan {
             order.retain(|&index| !known.contains(&(part, index)));
             choose(source, part, order, options, &mut spare)
         });
-        let mut left_out = None;
-        let may_leak = options.keeps_splits || options.groups_near_duplicates() && !source.groups.is_empty();
-        if let Some(part) = source.held_out().filter(|_| may_leak) {
+        let mut left_out = Vec::new();
+        let separates = options.separates_related(source.pixels.own_size().is_some());
+        let may_leak = options.keeps_splits || separates && !source.groups.is_empty();
+        if may_leak && source.held_out().is_some() {
             ensure!(
                 options.split.test == 0 || !options.keeps_splits,
                 "with --keep-splits, no training image becomes a test image; divide them in two, for example 80/20"
             );
-            left_out = keep_unseen(source, part, &mut chosen[part as usize], readers)?;
+            left_out = leaks::drop_copies_and_groups(source, &mut chosen, readers)?;
         }
         let ids = Part::ALL.into_iter().zip(&chosen);
         let ids: Vec<Id> = ids
@@ -93,7 +94,7 @@ impl Plan {
             None => Vec::new(),
         };
         source.check_store()?;
-        let mut near_duplicates = match readers.filter(|_| options.groups_near_duplicates()) {
+        let mut near_duplicates = match readers.filter(|_| separates) {
             Some((readers, observer)) => NearDuplicates::find(source, &ids, &copies, readers, observer)?,
             None => NearDuplicates::default(),
         };
@@ -247,7 +248,7 @@ fn reorder(source: &Source, parts: [Part; 3], order: &[Id], splits: &mut [Vec<u3
     }
 }
 
-/// Like [`split`], but no image of the last split has a near-duplicate in another.
+/// Like [`split`], but no held-out image has a near-duplicate in another split.
 fn separate(
     source: &Source,
     options: &Options,
@@ -255,10 +256,7 @@ fn separate(
     near_duplicates: &mut NearDuplicates,
     divided: &BTreeSet<Id>,
 ) -> [Vec<u32>; 3] {
-    if let Some(part) = source.held_out() {
-        let seen = near_duplicates.leave_out_seen(part, divided);
-        chosen[part as usize].retain(|index| !seen.contains(index));
-    }
+    leaks::drop_near_duplicates(source, &mut chosen, near_duplicates, divided);
     let mut splits = split(source, options, &chosen, &near_duplicates.groups, divided);
     if options.keeps_splits {
         // Students may learn from one run of the training images and be chosen on the next, so a group stays in one place.
@@ -293,44 +291,6 @@ fn can_replace(source: &Source, new: &[Vec<u32>; 3], old: &[Vec<u32>; 3]) -> boo
         .zip(old)
         .all(|(new, old)| !new.is_empty() || old.is_empty())
         && 2 * trained(new) > trained(old)
-}
-
-/// Leaves out the images of a part that have a copy or their group in an earlier part. Images beyond the limit count too, because a
-/// model may have learned from them.
-fn keep_unseen(
-    source: &Source,
-    part: Part,
-    images: &mut Vec<u32>,
-    readers: Option<(&ThreadPool, &dyn Observer)>,
-) -> anyhow::Result<Option<Note>> {
-    let lengths = BTreeSet::from_iter(images.iter().map(|&index| source.candidate(part, index).bytes));
-    let mut compared = Vec::from_iter(images.iter().map(|&index| (part, index)));
-    let mut groups = BTreeSet::<u32>::new();
-    for earlier in Part::ALL.into_iter().filter(|other| *other < part) {
-        for (index, candidate) in (0_u32..).zip(&source.candidates[earlier as usize]) {
-            groups.extend(candidate.group);
-            compared.extend(lengths.contains(&candidate.bytes).then_some((earlier, index)));
-        }
-    }
-    let mut copies = match readers {
-        Some((readers, observer)) => copies::find(source, compared, readers, observer)?,
-        None => Vec::new(),
-    };
-    copies.retain(|equal| equal.iter().any(|(own, _)| *own != part));
-    let copies = BTreeSet::from_iter(copies.into_iter().flatten());
-    let seen = Vec::from_iter(images.extract_if(.., |index| {
-        let group = source.candidate(part, *index).group;
-        copies.contains(&(part, *index)) || group.is_some_and(|group| groups.contains(&group))
-    }));
-    let name = part.name();
-    ensure!(
-        !images.is_empty(),
-        "every {name} image has a copy or its group in another split; add new ones, divide a table anew with --split-column none, or ignore groups with --group-column none"
-    );
-    Ok(note(
-        &format!("{name} images left out, because another split has a copy or their group"),
-        seen.iter().map(|&index| &source.candidate(part, index).name),
-    ))
 }
 
 /// Sorts candidates by a hash of seed and name. This is as good as shuffling, and does not depend on the
@@ -488,8 +448,7 @@ fn divided_groups(source: &Source) -> Option<Note> {
         .iter()
         .zip(parts)
         .filter(|(_, parts)| parts.len() > 1);
-    let what =
-        "groups that the source itself puts into several splits; `find` leaves their images out of its test";
+    let what = "groups that the source itself puts into several splits; a test leaves their images out";
     note(what, divided.map(|(name, _)| name))
 }
 

@@ -117,6 +117,7 @@ mod tests {
                 ..Options::default()
             };
             options.labels.none = true;
+            options.labels.group_column = Some("none".into());
             let base = Base::open("memory://").unwrap();
             let former = crate::import::import(&base, &options, &()).unwrap().manifest;
             options.sample = Some(10);

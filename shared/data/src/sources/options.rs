@@ -171,9 +171,12 @@ impl Options {
         self.split.validation > 0
     }
 
-    /// Whether the dataset is for a proof: that of `find`, or one with a model.
-    pub(crate) fn groups_near_duplicates(&self) -> bool {
-        (self.sample.is_some() || self.originals) && self.holds_out()
+    /// Whether related images are looked for. They always are for a proof: in the dataset of `find`, or one with a model. A plain import
+    /// of IDX files keeps them as they are published, because figures on such benchmarks are compared for the whole test split.
+    pub(crate) fn separates_related(&self, is_idx: bool) -> bool {
+        let is_for_proof = self.sample.is_some() || self.originals;
+        let wants_groups = self.labels.group_column.as_deref() != Some("none");
+        self.holds_out() && (is_for_proof || wants_groups && !is_idx)
     }
 
     /// Whether the dataset is for `find --model`, whose test must stand for all groups.

@@ -12,19 +12,14 @@ fn base() -> Base {
 }
 
 /// Fills folders with distinct images, as specified by a string like `3 cat, 5 dog`. Folders with the same
-/// name get different images, because the seed depends on the whole path.
+/// name get different images, because they depend on the whole path.
 fn write_folders(root: &Path, folders: &str) {
     for folder in folders.split(", ") {
         let (count, folder) = folder.split_once(' ').unwrap();
         std::fs::create_dir_all(root.join(folder)).unwrap();
-        for number in 0..count.parse().unwrap() {
-            let seed = folder
-                .bytes()
-                .fold(number, |seed, byte| seed * 31 % 65_521 + u32::from(byte));
-            write(
-                &root.join(folder).join(format!("{number}.png")),
-                &png(&rgb(seed, 9, 9)),
-            );
+        for number in 0..count.parse::<u32>().unwrap() {
+            let name = format!("{folder}/{number}.png");
+            write(&root.join(&name), &png(&noise(&name, 9, 9)));
         }
     }
 }
@@ -139,10 +134,8 @@ fn links_are_followed_and_those_that_lead_nowhere_are_named() {
         assert!(skipped.contains(expected), "{expected}\n{skipped}");
     }
     // The same picture in two classes.
-    assert_eq!(
-        manifest.notes.last().unwrap().to_string(),
-        "copies in another class: dog/cat.png = cat/1.png"
-    );
+    let mut notes = manifest.notes.iter().map(|note| note.to_string());
+    assert!(notes.any(|note| note == "copies in another class: dog/cat.png = cat/1.png"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! An import for a proof keeps near-duplicates in one split and in one group.
+//! An import keeps near-duplicates in one split and in one group.
 
 use crate::data_support::sources::options;
 use crate::data_support::{jpeg, png, write};
@@ -76,11 +76,13 @@ fn only_near_duplicates_change_a_dataset_and_the_former_one_is_kept() {
         sample: None,
         ..options.clone()
     };
+    let mut ungrouped = plain.clone();
+    ungrouped.labels.group_column = Some("none".into());
     draw(folder.path(), 0..10, 0..1);
-    assert_eq!(import(&base, &plain), import(&base, &options));
+    assert_eq!(import(&base, &ungrouped), import(&base, &options));
 
     draw(folder.path(), 0..10, 1..4);
-    let former = import(&base, &plain);
+    let former = import(&base, &ungrouped);
     let [train, validation, _] = scenes_of_splits(&base, &former);
     assert!(former.groups.is_none() && !train.is_disjoint(&validation));
     let outcome = imgcalc_data::import::run(&base, &options, &()).unwrap();
@@ -92,7 +94,7 @@ fn only_near_duplicates_change_a_dataset_and_the_former_one_is_kept() {
     );
     assert_eq!((manifest.near_duplicates(), groups(&base, &manifest)), (30, 10));
     assert!(says(&manifest, "in 10 groups: 30") && !manifest.has_named_groups());
-    assert_eq!(import(&Base::open("memory://").unwrap(), &options), manifest);
+    assert_eq!(import(&Base::open("memory://").unwrap(), &plain), manifest);
 }
 
 #[test]
@@ -187,4 +189,30 @@ fn one_group_still_fills_the_splits_and_warns_every_time() {
                 .any(|note| note.what.contains("nothing can be proved"))
         );
     }
+}
+
+#[test]
+fn a_plain_import_leaves_out_what_leaks_between_the_source_s_own_splits() {
+    let folder = tempfile::tempdir().unwrap();
+    let base = Base::open("memory://").unwrap();
+    for (split, scenes, version) in [
+        ("train", 0..6, 0),
+        ("val", 5..9, 1),
+        ("test", 8..12, 2),
+        ("test", 0..1, 1),
+    ] {
+        draw(&folder.path().join(split), scenes, version..version + 1);
+    }
+    let mut plain = Options {
+        sample: None,
+        ..sample(folder.path(), "")
+    };
+    plain.split = "80/20".parse().unwrap();
+    let manifest = import(&base, &plain);
+    let expected = [0..6, 6..9, 9..12].map(BTreeSet::from_iter);
+    assert_eq!(scenes_of_splits(&base, &manifest), expected);
+    assert!(says(&manifest, "val/5-1.jpg ≈ train/5-0.png") && says(&manifest, "not in the dataset: 3"));
+
+    plain.labels.group_column = Some("none".into());
+    assert_eq!(import(&base, &plain).splits.total(), 15);
 }

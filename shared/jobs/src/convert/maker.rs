@@ -33,6 +33,7 @@ pub(super) struct Maker<'a> {
     pub(super) inventory: &'a Inventory,
     /// Set in a verification. A sample's file is then only a fingerprint of its values.
     pub(super) draw: Option<Draw>,
+    pub(super) keeps_places: bool,
 }
 
 #[derive(Default)]
@@ -75,6 +76,15 @@ impl<'a> Maker<'a> {
         );
         // Of several errors, the first file's is returned.
         all.collect::<Vec<_>>().into_iter().collect()
+    }
+
+    /// The maker that keeps places wherever the stored result of this file or shard has kept them.
+    pub(super) fn as_stored(&self, member: &Member) -> Maker<'a> {
+        let old = self.conversion.history.receipts.get(&member.name);
+        Maker {
+            keeps_places: old.is_some_and(|old| !old.losses.contains_key(&Loss::Place)),
+            ..*self
+        }
     }
 
     /// `transform` is kept between calls.
@@ -168,7 +178,8 @@ impl<'a> Maker<'a> {
         let bytes = file.blob.read(FILE_BYTES_MAX).map_err(Error::msg)?;
         ensure!(!bytes.is_empty(), "it is empty");
         receipt.source.checksum = Some(checksum(&bytes));
-        let metadata = Metadata::of(&bytes);
+        let mut metadata = Metadata::of(&bytes);
+        receipt.lose(Loss::Place, !self.keeps_places && metadata.capture.forget_place());
         let mapping = metadata.size().map(|size| self.of_size(size));
         receipt.describe(metadata, mapping);
         Ok(bytes)

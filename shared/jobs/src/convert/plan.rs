@@ -2,7 +2,7 @@
 
 use super::Conversion;
 use super::inventory::{Member, Role, placeholder};
-use super::receipt::Receipt;
+use super::receipt::{Loss, Receipt};
 use super::state::Plan;
 use super::target::checksum;
 use anyhow::ensure;
@@ -54,6 +54,9 @@ impl Conversion {
                 .is_none_or(|sum| is_same(sum) && (has_context || !is_sample))
         {
             return Ok(Standing::Changed);
+        }
+        if self.request.keeps_places && receipt.losses.contains_key(&Loss::Place) {
+            return Ok(if is_sample { Standing::New } else { Standing::Unfit });
         }
         let is_in_place = match member.role {
             Role::Sample(..) => return Ok(Standing::Done),

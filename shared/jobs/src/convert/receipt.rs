@@ -74,6 +74,7 @@ pub(super) enum Loss {
     Transparency,
     Profile,
     Tags,
+    Place,
     Times,
     Unread,
     Paths,
@@ -107,6 +108,7 @@ impl Loss {
             Loss::Transparency => "images that lose their alpha channel",
             Loss::Profile => "images that lose their colour profile",
             Loss::Tags => "images that lose tags such as camera, author and keywords",
+            Loss::Place => "images that lose the place where they were taken, which --exif keeps",
             Loss::Times => "Parquet files whose INT96 times are cut to milliseconds",
             Loss::Unread => {
                 "archives and tables that are copied unread, so that any positions in them refer to the source's images"

@@ -53,6 +53,7 @@ fn request_like(
         classes: Vec::new(),
         prefix: None,
         copy_labels: false,
+        keeps_places: false,
     }
 }
 

@@ -200,13 +200,16 @@ impl Verifier<'_> {
             .blob(&self.maker.result_name(member))
             .filter(|_| member.role == Role::Image)
         else {
-            return self.compared(member, self.maker.make(member, transform));
+            return self.compared(member, self.maker.as_stored(member).make(member, transform));
         };
         let source = read(&member.entry.blob)?;
         let result = read(&result).context("its result cannot be read")?;
         let receipt = match self.receipt(member, checksum(&source)) {
             Some(receipt) if receipt.results[0].checksum == Some(checksum(&result)) => receipt.clone(),
-            _ => self.compared(member, self.maker.make(member, transform))?.receipt,
+            _ => {
+                self.compared(member, self.maker.as_stored(member).make(member, transform))?
+                    .receipt
+            }
         };
         Ok(Product {
             receipt,
@@ -231,7 +234,7 @@ impl Verifier<'_> {
 
     fn shard(&self, shard: &Shard<'_>) -> anyhow::Result<Product> {
         let member = shard.member;
-        let again = || self.compared(member, shard.make(&self.maker).map(Ok));
+        let again = || self.compared(member, shard.make(&self.maker.as_stored(member)).map(Ok));
         let Some(inventory) = shard
             .inventory
             .as_ref()

@@ -5,7 +5,7 @@ use chrono::{FixedOffset, NaiveDateTime};
 use exif::{Exif, In, Tag, Value};
 use image::metadata::Orientation;
 use image::{ImageDecoder, ImageFormat};
-use imgcalc_codec::image_file::{decoder_of, orientation_of, stated_orientation};
+use imgcalc_codec::image_file::{decoder_of, exif_of_png, orientation_of, stated_orientation};
 use imgcalc_native::heic;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
@@ -127,6 +127,7 @@ impl Metadata {
         self.is_deep = *rest.get(16)? == 16;
         self.has_alpha = rest.get(17)? & 4 != 0;
         let (mut exif, mut xmp) = (None, None);
+        let mut in_text = None;
         loop {
             let kind = rest.get(4..8)?;
             if kind == b"IDAT" {
@@ -142,6 +143,11 @@ impl Metadata {
                 b"iCCP" => self.has_profile = true,
                 b"acTL" => self.has_more_pictures = number(body, 0)? > 1,
                 b"tEXt" | b"iTXt" | b"zTXt" => {
+                    if body.starts_with(b"Raw profile type ")
+                        && let Some(found) = &*in_text.get_or_insert_with(|| exif_of_png(file))
+                    {
+                        self.read_exif(|reader| reader.read_raw(found.clone()));
+                    }
                     // The decoder finds XMP only before the pixels.
                     let is_found = self.sides.is_none() && body.starts_with(b"XML:com.adobe.xmp");
                     xmp = xmp.or(is_found.then_some(body));
@@ -150,7 +156,8 @@ impl Metadata {
                 _ => {}
             }
             if kind != b"IDAT" {
-                self.orientation = Some(stated_orientation(exif, xmp));
+                let in_text = in_text.as_ref().and_then(Option::as_deref);
+                self.orientation = Some(stated_orientation(exif.or(in_text), xmp));
             }
             rest = rest.get(12 + body.len()..)?;
         }
@@ -280,6 +287,15 @@ fn valid_time(text: &str) -> Option<String> {
 }
 
 impl Capture {
+    /// Keeps only the time. Returns whether there was more.
+    pub fn forget_place(&mut self) -> bool {
+        let time = Capture {
+            time: self.time.clone(),
+            ..Capture::default()
+        };
+        std::mem::replace(self, time) != *self
+    }
+
     /// Only the time and the place in a file's EXIF data. Nothing is decoded.
     pub fn of_exif(file: &[u8]) -> Capture {
         let read = || {

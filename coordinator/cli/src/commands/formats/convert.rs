@@ -62,6 +62,9 @@ pub(crate) struct Args {
     /// Copy label files as they are if their positions cannot be made to fit the converted images, instead of stopping.
     #[arg(long)]
     copy_labels: bool,
+    /// Record in the result where each photograph was taken.
+    #[arg(long)]
+    exif: bool,
     /// Cancel the group's conversion to --out. What is done is kept.
     #[arg(long, conflicts_with = "part")]
     withdraw: bool,
@@ -316,6 +319,7 @@ impl Args {
             classes: options.classes,
             prefix: options.prefix,
             copy_labels: self.copy_labels,
+            keeps_places: self.exif,
         })
     }
 }

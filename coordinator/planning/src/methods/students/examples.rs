@@ -17,14 +17,7 @@ pub(crate) fn examples() -> Vec<Example> {
         .unwrap()
         .model_seconds = 0.01;
     let mut unmeasured = build.clone();
-    unmeasured
-        .settings
-        .get_mut::<ModelSetup>()
-        .unwrap()
-        .faster
-        .as_mut()
-        .unwrap()
-        .is_measured = false;
+    crate::migration::unmeasure(&mut unmeasured);
     vec![
         Example::new("small nets", build.clone()),
         Example::new("version 0.4.0", as_of(Release::V0_4, build)),

@@ -44,14 +44,7 @@ pub(crate) fn made_up(task: &Task) -> Option<Outcome> {
 fn in_a_stored_build_students_see_no_tested_image_and_labels_repeat_no_work() {
     let mut build = resolved(SPEC, 1600, &["x"]).unwrap();
     // The sums of the steps' times then stand in the answer.
-    build
-        .settings
-        .get_mut::<ModelSetup>()
-        .unwrap()
-        .faster
-        .as_mut()
-        .unwrap()
-        .is_measured = false;
+    crate::migration::unmeasure(&mut build);
     let mut build = as_released(build);
     let (plan, results) = run_with(&build, |_| 0, made_up);
     assert!(plan.complete && plan.tasks.iter().all(|one| one.task.accepts(&results[&one.id])));

@@ -1,6 +1,5 @@
 //! What more workers change, and what they gain.
 
-use crate::methods::model::ModelSetup;
 use crate::methods::tournament::settings::Tournament;
 use crate::methods::trials::settings::HyperSearch;
 use imgcalc_shared::task::Task;
@@ -85,14 +84,7 @@ fn in_a_stored_build_a_large_pool_tries_rates_in_advance_and_finds_the_same_stud
         &["x"],
     )
     .unwrap();
-    build
-        .settings
-        .get_mut::<ModelSetup>()
-        .unwrap()
-        .faster
-        .as_mut()
-        .unwrap()
-        .is_measured = false;
+    crate::migration::unmeasure(&mut build);
     let build = crate::migration::as_released(build);
     let [narrow, wide] = [1, 64].map(|workers| {
         crate::plan::rehearse(&build.clone().on_workers(workers), &|| false)

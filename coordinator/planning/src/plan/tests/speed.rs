@@ -1,6 +1,5 @@
 //! What batches, devices and measured times mean for a faster model. Its student is unsure of every tenth image.
 
-use crate::methods::model::ModelSetup;
 use imgcalc_shared::task::{
     BatchTimes, CascadeStep, Conditions, FasterStep, Measured, ModelStep, ModelTask, Outcome, StepCost, Task,
 };
@@ -357,14 +356,7 @@ fn the_timed_images_have_the_usual_share_of_unsure_ones() {
 #[test]
 fn only_an_unusual_batch_changes_the_id_and_none_changes_a_training() {
     let mut stored = CPU.build(32);
-    stored
-        .settings
-        .get_mut::<ModelSetup>()
-        .unwrap()
-        .faster
-        .as_mut()
-        .unwrap()
-        .is_measured = false;
+    crate::migration::unmeasure(&mut stored);
     assert_eq!(stored.id(), CPU.build(32).id());
     assert_ne!(stored.id(), CPU.build(1).id());
     let [usual, single] = [32, 1].map(|batch| run_with(&CPU.build(batch), |_| 0, |task| CPU.outcome(task)).0);

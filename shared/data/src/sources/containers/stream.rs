@@ -97,6 +97,8 @@ struct Streamer<'a> {
     /// Two hashes of the name of each image so far.
     names: HashSet<[u64; 2]>,
     hasher: RandomState,
+    /// See [`tar::updated`].
+    updated: HashSet<u64>,
     /// Whether the example in [`ShardEnd::passed_over`] is a text. Any other file tells the user more.
     is_example_text: bool,
     end: ShardEnd,
@@ -128,6 +130,7 @@ pub fn images(
         interruption: None,
         names: HashSet::new(),
         hasher: RandomState::new(),
+        updated: updated_members(file),
         is_example_text: false,
         end: ShardEnd::default(),
     };
@@ -146,6 +149,17 @@ pub fn images(
     Ok(streamer.end)
 }
 
+/// Empty unless it is a plain tar file on this machine. Any other would have to be downloaded or unpacked twice.
+fn updated_members(file: &Entry) -> HashSet<u64> {
+    let name = &file.name;
+    let is_tar = |start: Vec<u8>| matches!(Format::of(name, &start), Ok(Format::Tar));
+    if file.blob.is_remote() || !file.blob.start(START_BYTES).is_ok_and(is_tar) {
+        return HashSet::new();
+    }
+    let budget = &Budget::new(file.blob.bytes);
+    tar::updated(&file.blob, Room { budget, name })
+}
+
 impl Streamer<'_> {
     fn read_seekable(&mut self, container: Container<'_>, input: &Arc<ReadAhead>) -> anyhow::Result<()> {
         let blob = input.blob();
@@ -160,7 +174,10 @@ impl Streamer<'_> {
             Format::Tar => {
                 input.plan(whole);
                 let input = tar::Input::InPlace(blob.reader());
-                let gap = tar::each(input, Some(blob.bytes), room, &mut |file| {
+                let gap = tar::each(input, Some(blob.bytes), room, &mut |mut file| {
+                    if container.depth == 1 && file.offset.is_some_and(|at| self.updated.contains(&at)) {
+                        file.content = Err(tar::UPDATED);
+                    }
                     self.take_file(container, Access::Seek, file)
                 })?;
                 self.note_gap(container, gap)

@@ -13,7 +13,7 @@ use crate::files::image_file;
 use crate::sources::blob::{Blob, Place};
 use crate::sources::names::ends_in;
 use anyhow::{Context, ensure};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::io::{self, Read};
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use tar::Entry;
 
 /// Reasons for which a member cannot be used.
 const SPARSE: &str = "it is a sparse file in an archive; unpack that";
-const UPDATED: &str = "a later member of its archive has the same name";
+pub(super) const UPDATED: &str = "a later member of its archive has the same name";
 const REPEATED: &str =
     "an earlier one of the joined archives in its file has the same name; keep the archives apart";
 
@@ -59,6 +59,22 @@ pub(super) fn unpacked(
             bytes: file.bytes,
         })
     })
+}
+
+/// The offsets of the members that a later one of their archive replaces. Only headers are read, and only up to any damage.
+pub(super) fn updated(archive: &Blob, room: Room<'_>) -> HashSet<u64> {
+    let mut latest = HashMap::new();
+    let mut updated = HashSet::new();
+    let input = Input::InPlace(archive.reader());
+    let _ = walk::entries(input, room, &mut |entry, archive_start| {
+        if is_member(entry) && check_kind(entry).is_ok() {
+            let path = plain_path(&entry.path_bytes());
+            room.list(1, path.len())?;
+            updated.extend(latest.insert((archive_start, path), archive_start + entry.raw_file_position()));
+        }
+        Ok(Continue(()))
+    });
+    updated
 }
 
 /// Hands over each member. `file_bytes` is the length of a file that is read in place. Returns [`Listing::gap`].

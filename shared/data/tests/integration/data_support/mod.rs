@@ -8,6 +8,7 @@ use imgcalc_data::Base;
 use imgcalc_data::import::Options;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::{Format, Size};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Cursor;
 use std::path::Path;
 
@@ -38,6 +39,15 @@ pub fn rgb(number: u32, height: u32, width: u32) -> RgbImage {
         let wave =
             |speed: f32| (127.5 + 120.0 * ((x as f32 + 2.0 * y as f32) * speed + number as f32).sin()) as u8;
         image::Rgb([wave(0.1), wave(0.23), (number * 37 + x * y) as u8])
+    })
+}
+
+/// An image that resembles that of no other name.
+pub fn noise(name: &str, height: u32, width: u32) -> RgbImage {
+    RgbImage::from_fn(width, height, |x, y| {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((name, x, y));
+        let [red, green, blue, ..] = hash.to_le_bytes();
+        image::Rgb([red, green, blue])
     })
 }
 

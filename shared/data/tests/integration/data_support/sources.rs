@@ -1,6 +1,6 @@
 //! Small sources written from a description, and what an import makes of them.
 
-use super::{png, rgb, size, write};
+use super::{noise, png, size, write};
 use imgcalc_data::import::{Labels, Options};
 use imgcalc_data::{Base, dataset};
 use imgcalc_shared::dataset::Manifest;
@@ -10,10 +10,7 @@ use tempfile::TempDir;
 
 /// An image that is different for each name.
 pub fn image(name: &str) -> Vec<u8> {
-    let seed = name
-        .bytes()
-        .fold(7, |seed, byte| (seed * 31 + u32::from(byte)) % 65_521);
-    png(&rgb(seed, 9, 12))
+    png(&noise(name, 9, 12))
 }
 
 /// Expands `{a,b}` as a shell does.
@@ -112,7 +109,8 @@ pub fn outcome(source: &Path, words: &str) -> Result<Outcome, String> {
         imported.manifest,
     );
     assert_eq!(preview.warnings, imported.warnings);
-    if preview.skipped_count == manifest.skipped_count {
+    // A dry run reads no pixels.
+    if preview.skipped_count == manifest.skipped_count && manifest.near_duplicates() == 0 {
         assert_eq!(
             (preview.splits, &preview.examples),
             (manifest.splits, &imported.examples)

@@ -113,7 +113,7 @@ fn columns_notice_other_labels_and_another_dataset() {
 }
 
 #[test]
-fn times_and_places_are_kept_in_a_table() {
+fn times_are_kept_in_a_table_and_places_on_request() {
     use exif::{Field, In, Tag, Value};
     let fields = [
         (Tag::Orientation, Value::Short(vec![6])),
@@ -147,7 +147,33 @@ fn times_and_places_are_kept_in_a_table() {
     .concat();
     let facts = r#""height":64,"width":32,"time":"2024-05-17T04:31:09","latitude":-2.5}"#;
 
-    let bench = Bench::new("webp-75", "stretch", &[]);
+    let shard = tar_of(&[("1.jpg", file.clone()), ("1.cls", "a".into())]);
+    for storage in ["webp-75", FORMAT] {
+        for (name, bytes) in [("a/1.jpg", &file), ("000.tar", &shard)] {
+            let mut bench = Bench::new(storage, "stretch", &[]);
+            bench.put(name, bytes);
+            for keeps_places in [false, true] {
+                bench.request.keeps_places = keeps_places;
+                let account = bench.convert();
+                let table = bench.text(&account.captures[0]);
+                assert!(table.contains("2024-05-17") && account.converted == 1, "{table}");
+                let stored = bench.out.objects().unwrap();
+                let mut texts = stored.iter().map(|object| bench.result(&object.key));
+                let has_place = texts.any(|bytes| String::from_utf8_lossy(&bytes).contains("latitude"));
+                bench.request.keeps_places = false;
+                let verified = bench.verify();
+                let loses_place = verified.losses.iter().any(|note| note.what.contains("--exif"));
+                assert_eq!(
+                    (has_place, loses_place, verified.is_whole()),
+                    (keeps_places, !keeps_places, true),
+                    "{storage} {name}"
+                );
+            }
+        }
+    }
+
+    let mut bench = Bench::new("webp-75", "stretch", &[]);
+    bench.request.keeps_places = true;
     bench.put("1.jpg", &file);
     assert_eq!(bench.convert().captures, [CAPTURES]);
     assert_eq!(
@@ -160,7 +186,8 @@ fn times_and_places_are_kept_in_a_table() {
     let replaced = bench.convert().replaced;
     assert!(bench.text(CAPTURES).contains(&replaced[0]));
 
-    let bench = Bench::new(FORMAT, "stretch", &[]);
+    let mut bench = Bench::new(FORMAT, "stretch", &[]);
+    bench.request.keeps_places = true;
     bench.put(
         "000.tar",
         tar_of(&[

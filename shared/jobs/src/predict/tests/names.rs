@@ -53,6 +53,20 @@ fn members_of_archives_get_rows_and_names_stay_text() {
 }
 
 #[test]
+fn the_last_version_in_an_updated_tar_file_is_answered() {
+    let bench = Bench::new(&[("a.jpg", "six")]);
+    let members = [("1.jpg", "old"), ("2.jpg", "two"), ("./1.jpg", "new")];
+    bench.put("s.tar", &tar_of(&members.map(|(name, text)| (name, text.into()))));
+    let table = bench.run("t.csv").unwrap().1;
+    let expected = [
+        "s.tar/1.jpg,new,1.0,model,",
+        "s.tar/1.jpg,,,,a later member of its archive has the same name",
+        "s.tar/2.jpg,two,1.0,model,",
+    ];
+    assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn each_of_two_members_of_a_zip_file_with_one_name_gets_a_row() {
     let mut zip = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
     for (name, answer) in [("x1.jpg", b"one"), ("x2.jpg", b"two")] {

@@ -89,11 +89,7 @@ impl Weights {
             .iter()
             .map(|module| format!(", and its module {}", printable_path(module)));
         let files = ("weights", printable_path(&self.file) + &String::from_iter(module));
-        let unmeasured = self.module.iter().map(|_| {
-            let words = "the accuracy above is the package's; the module sees pixels without the format's loss, and is not measured";
-            ("", words.into())
-        });
-        [files].into_iter().chain(loading).chain(unmeasured).collect()
+        [files].into_iter().chain(loading).collect()
     }
 }
 

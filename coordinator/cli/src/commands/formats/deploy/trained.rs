@@ -8,6 +8,7 @@ use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset, local_files};
+use imgcalc_planning::confirm::joint::TIMING_NOISE;
 use imgcalc_planning::confirm::paired::Score;
 use imgcalc_planning::confirm::result::{Confirmation, beats_guessing};
 use imgcalc_planning::deploy::gain::{Gain, ReadTimes};
@@ -30,8 +31,6 @@ const COMPARED_IMAGES: u32 = 2048;
 
 /// The most on which an untested net is measured.
 const MEASURED_IMAGES: u32 = 4096;
-/// Times scatter, so a package misses its limit only if it takes this many times as long.
-const MISSED_FACTOR: f64 = 1.2;
 
 /// What is known before anything is trained.
 struct Deployment<'a> {
@@ -370,7 +369,7 @@ impl<'a> Deployment<'a> {
             gain,
             meets_time: share_of_limit
                 .filter(|_| is_as_served)
-                .map(|share| share <= MISSED_FACTOR),
+                .map(|share| share <= TIMING_NOISE),
             timed_against: order.reference,
             drop_in: arguments
                 .drop_in
