@@ -13,7 +13,7 @@ help:
 	@echo "make build           set up and build the programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
 	@echo "make wheel           build a Python package that contains the programs, for glibc 2.28 and later, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
-	@echo "make test            set up and run the quick tests: unit tests, the simulation, and the main job on a group with kills"
+	@echo "make test            set up and run the quick tests: unit tests, a short simulation, and the main job on a group with kills"
 	@echo "make test-all        set up and run all tests; with either, ONLY='words' runs those whose names contain one of the words,"
 	@echo "                     and JOBS=n runs n in parallel"
 	@echo "make docs            write the page of commands from the help, and the tables of benchmarks from their data"

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import tomllib
 
-TURNS = 7
+TURNS = 9
 # A checkout does not say which commits were submitted together, so those of this many hours count as one change.
 CHANGE_HOURS = 4
 # How all code is compiled. Every suite watches this beside its own paths.

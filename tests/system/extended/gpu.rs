@@ -266,7 +266,7 @@ fn large_images_stay_on_a_gpu_that_has_room_and_a_small_gpu_gives_the_same_weigh
 
 #[test]
 fn the_batch_is_halved_if_only_the_second_gpu_runs_out_of_memory() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::new().with_recorded_times(&[]);
     sandbox.import_fashion("base", 64);
     let machine = Machine::new(
         &sandbox,
