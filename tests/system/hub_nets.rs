@@ -90,6 +90,8 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
         "--base=base",
         "--name=photos",
         "--size=32",
+        // The drawn images of a class differ only by noise.
+        "--group-column=none",
     ])
     .ok();
 

@@ -210,7 +210,10 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     let import = [
         "data", "import", &source, "--base", &url, "--name", "photos", "--size", "32",
     ];
-    sandbox.imgcalc(&import).ok();
+    // The drawn images of a class differ only by noise.
+    sandbox
+        .imgcalc(&[&import[..], &["--group-column=none"]].concat())
+        .ok();
     let spec = Spec::smallest()
         .with("dataset", "photos")
         .with("space.quants", vec![1])

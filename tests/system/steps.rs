@@ -57,6 +57,8 @@ fn build(sandbox: &Sandbox) {
             &sandbox.url("base"),
             "--name=waves",
             "--size=16",
+            // The drawn images look alike.
+            "--group-column=none",
         ])
         .ok();
     let spec = Spec::smallest()

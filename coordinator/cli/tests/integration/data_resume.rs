@@ -41,8 +41,22 @@ fn command(source: &Path, url: &str) -> Command {
     let mut command = program();
     command
         .args(["data", "import", source.to_str().unwrap(), "--base", url])
-        .args(["--name", "slow", "--size", "8", "--json"]);
+        // The drawn images look alike.
+        .args([
+            "--name",
+            "slow",
+            "--size",
+            "8",
+            "--group-column",
+            "none",
+            "--json",
+        ]);
     command
+}
+
+fn as_in_command(options: &mut imgcalc_data::import::Options) {
+    options.size = size(8, 8);
+    options.labels.group_column = Some("none".into());
 }
 
 fn start(source: &Path, url: &str) -> Child {
@@ -95,7 +109,7 @@ fn an_import_continues_after_kill_and_ctrl_c_and_gives_the_same_dataset() {
     let folder = tempfile::tempdir().unwrap();
     let source = slow_folder(folder.path(), 4);
     let undisturbed = Base::open("memory://").unwrap();
-    let expected = import(&undisturbed, &source, |options| options.size = size(8, 8)).unwrap();
+    let expected = import(&undisturbed, &source, as_in_command).unwrap();
     assert_eq!(undisturbed.list("datasets/imports").unwrap(), []);
     let first_candidates = u64::from(FIRST + BAD);
 

@@ -31,6 +31,8 @@ pub(super) struct NearDuplicates {
     pub(super) groups: Vec<Vec<Id>>,
     /// Whether the split divides the groups, because they are too few.
     pub(super) are_inseparable: bool,
+    /// The images that could not be decoded, and so fill no split.
+    pub(super) unusable: BTreeSet<Id>,
     /// See [`imgcalc_codec::near_duplicates::Groups::chained`].
     chained: Vec<Id>,
     /// Each image that was left out, with its near-duplicate in an earlier part.
@@ -74,6 +76,8 @@ impl NearDuplicates {
         }
         Ok(NearDuplicates {
             groups: groups.into_values().filter(|group| group.len() > 1).collect(),
+            unusable: &BTreeSet::from_iter(images.iter().copied())
+                - &BTreeSet::from_iter(usable.iter().copied()),
             chained: found.chained.iter().map(|&image| usable[image]).collect(),
             ..NearDuplicates::default()
         })

@@ -121,10 +121,11 @@ impl Plan {
         if options.keeps_rare_classes {
             listing = Digest::of_value(&(listing, "rare classes"));
         }
+        let parts = Part::ALL.map(|part| if source.has(part) { part } else { Part::Main });
         if !near_duplicates.groups.is_empty() {
             let mut kept = near_duplicates.clone();
             let separated = separate(source, options, chosen, &mut kept, &divided);
-            if can_replace(source, &separated, &splits) {
+            if can_replace(source, parts, &kept.unusable, &separated, &splits) {
                 splits = separated;
                 near_duplicates = kept;
             } else {
@@ -137,7 +138,6 @@ impl Plan {
         {
             listing = Digest::of_value(&(listing, &splits));
         }
-        let parts = Part::ALL.map(|part| if source.has(part) { part } else { Part::Main });
         if !options.learned.is_empty() {
             let is_new = |split: usize, index: u32| {
                 !options
@@ -279,18 +279,26 @@ fn separate(
     splits
 }
 
-/// Whether no split has become empty, and most classes still have training images.
-fn can_replace(source: &Source, new: &[Vec<u32>; 3], old: &[Vec<u32>; 3]) -> bool {
+/// Whether no split has lost all its usable images, and most classes still have training images.
+fn can_replace(
+    source: &Source,
+    parts: [Part; 3],
+    unusable: &BTreeSet<Id>,
+    new: &[Vec<u32>; 3],
+    old: &[Vec<u32>; 3],
+) -> bool {
     let trained = |splits: &[Vec<u32>; 3]| {
         let labels = splits[0]
             .iter()
             .map(|&index| source.candidate(Part::Main, index).label);
         labels.collect::<BTreeSet<u16>>().len()
     };
-    new.iter()
-        .zip(old)
-        .all(|(new, old)| !new.is_empty() || old.is_empty())
-        && 2 * trained(new) > trained(old)
+    let is_filled = |splits: &[Vec<u32>; 3], nth: usize| {
+        splits[nth]
+            .iter()
+            .any(|&index| !unusable.contains(&(parts[nth], index)))
+    };
+    (0..parts.len()).all(|nth| is_filled(new, nth) || !is_filled(old, nth)) && 2 * trained(new) > trained(old)
 }
 
 /// Sorts candidates by a hash of seed and name. This is as good as shuffling, and does not depend on the
@@ -448,7 +456,7 @@ fn divided_groups(source: &Source) -> Option<Note> {
         .iter()
         .zip(parts)
         .filter(|(_, parts)| parts.len() > 1);
-    let what = "groups that the source itself puts into several splits; a test leaves their images out";
+    let what = "groups that the source itself puts into several splits";
     note(what, divided.map(|(name, _)| name))
 }
 

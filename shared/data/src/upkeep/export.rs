@@ -11,6 +11,7 @@ mod paths;
 
 use crate::dataset::pixels::Image;
 use crate::dataset::{self, Snapshot, append, columns};
+use crate::files::metadata::Metadata;
 use crate::files::{decode, image_file, local_files};
 use crate::observer::Step;
 use crate::sources::source::Part;
@@ -57,10 +58,12 @@ struct File {
 }
 
 /// Without a format, each image is as good as the base has it. No file in `out` is replaced, and a second run completes the first.
+/// A source's file that says where it was taken is written as pixels, unless it `keeps_places`.
 pub fn export(
     base: &Base,
     name: &str,
     format: Option<Format>,
+    keeps_places: bool,
     out: &Path,
     observer: &dyn Observer,
 ) -> anyhow::Result<Exported> {
@@ -92,10 +95,14 @@ pub fn export(
         for images in part.cut(&(0..part.splits.total())) {
             step.check()?;
             let mut files = Vec::new();
-            for (image, file) in images
-                .clone()
-                .zip(best_files(base, part, &images, &choices, &mut done)?)
-            {
+            for (image, file) in images.clone().zip(best_files(
+                base,
+                part,
+                &images,
+                &choices,
+                keeps_places,
+                &mut done,
+            )?) {
                 let split = Part::ALL[splits.partition_point(|split| split.end <= image)].name();
                 let image = image as usize;
                 let source = names
@@ -143,10 +150,11 @@ fn best_files(
     part: &Manifest,
     images: &Range<u32>,
     choices: &[Option<Format>],
+    keeps_places: bool,
     done: &mut Exported,
 ) -> anyhow::Result<Vec<File>> {
     let files = match choices[0] {
-        None => from_pixels(base, part, images, done),
+        None => from_pixels(base, part, images, keeps_places, done),
         Some(format) => from_columns(base, part, images, format, done),
     };
     match files
@@ -156,7 +164,7 @@ fn best_files(
     {
         Some(failure) if choices.len() > 1 && dataset::is_damage(failure) => {
             done.damaged.push(failure.message.clone());
-            best_files(base, part, images, &choices[1..], done)
+            best_files(base, part, images, &choices[1..], keeps_places, done)
         }
         _ => files,
     }
@@ -166,17 +174,19 @@ fn from_pixels(
     base: &Base,
     part: &Manifest,
     images: &Range<u32>,
+    keeps_places: bool,
     done: &mut Exported,
 ) -> anyhow::Result<Vec<File>> {
     let stored = dataset::load_stored(base, part, images.start / part.row_group)?;
+    let can_stay = |bytes: &[u8]| keeps_places || !Metadata::of(bytes).capture.forget_place();
     let source_files = stored
         .iter()
-        .filter(|image| matches!(image, Image::File(_)))
+        .filter(|image| matches!(image, Image::File(bytes) if can_stay(bytes)))
         .count();
     done.source_files += source_files as u64;
     done.from_pixels += (stored.len() - source_files) as u64;
     let file = |image: Image| match image {
-        Image::File(bytes) => {
+        Image::File(bytes) if can_stay(&bytes) => {
             let size = image_file::decode_stored(&bytes, None, None)
                 .map_err(anyhow::Error::msg)?
                 .source_size;
@@ -222,4 +232,42 @@ fn write_new(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
         printable_path(path)
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::import::Options;
+
+    #[test]
+    fn a_file_that_says_where_it_was_taken_is_passed_on_only_on_request() {
+        let folder = tempfile::tempdir().unwrap();
+        let source = folder.path().join("source");
+        std::fs::create_dir(&source).unwrap();
+        for (level, field) in [(40, "GPSLatitude"), (200, "CreateDate")] {
+            let path = source.join(format!("{field}.jpg"));
+            let image = image::RgbImage::from_fn(96, 96, |x, y| [level, (x * y) as u8, x as u8].into());
+            image.save(&path).unwrap();
+            let plain = std::fs::read(&path).unwrap();
+            let xmp = format!("http://ns.adobe.com/xap/1.0/\0<a {field}='1'/>");
+            let marker = [0xff, 0xe1, 0, xmp.len() as u8 + 2];
+            std::fs::write(path, [&plain[..2], &marker, xmp.as_bytes(), &plain[2..]].concat()).unwrap();
+        }
+        let mut options = Options {
+            source,
+            name: "d".into(),
+            size: Some(Size::square(96)),
+            ..Options::default()
+        };
+        options.labels.none = true;
+        let base = Base::open("memory://").unwrap();
+        crate::import::import(&base, &options, &()).unwrap();
+        for (keeps_places, expected) in [(false, (1, 1)), (true, (2, 0))] {
+            let out = folder.path().join(keeps_places.to_string());
+            let done = export(&base, "d", None, keeps_places, &out, &()).unwrap();
+            assert_eq!((done.source_files, done.from_pixels), expected);
+            let table = std::fs::read_to_string(out.join("metadata.jsonl")).unwrap();
+            assert_eq!(table.contains("GPSLatitude.png"), !keeps_places, "{table}");
+        }
+    }
 }

@@ -289,8 +289,14 @@ fn valid_time(text: &str) -> Option<String> {
 impl Capture {
     /// Keeps only the time. Returns whether there was more.
     pub fn forget_place(&mut self) -> bool {
+        let names_place = |xmp: &String| {
+            ["Latitude", "Altitude", "Location", "City"]
+                .iter()
+                .any(|word| xmp.contains(word))
+        };
         let time = Capture {
             time: self.time.clone(),
+            xmp: self.xmp.clone().filter(|xmp| !names_place(xmp)),
             ..Capture::default()
         };
         std::mem::replace(self, time) != *self

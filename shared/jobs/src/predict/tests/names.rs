@@ -55,11 +55,11 @@ fn members_of_archives_get_rows_and_names_stay_text() {
 #[test]
 fn the_last_version_in_an_updated_tar_file_is_answered() {
     let bench = Bench::new(&[("a.jpg", "six")]);
-    let members = [("1.jpg", "old"), ("2.jpg", "two"), ("./1.jpg", "new")];
+    let members = [("1.jpg", "one"), ("2.jpg", "two"), ("./1.jpg", "ten")];
     bench.put("s.tar", &tar_of(&members.map(|(name, text)| (name, text.into()))));
     let table = bench.run("t.csv").unwrap().1;
     let expected = [
-        "s.tar/1.jpg,new,1.0,model,",
+        "s.tar/1.jpg,ten,1.0,model,",
         "s.tar/1.jpg,,,,a later member of its archive has the same name",
         "s.tar/2.jpg,two,1.0,model,",
     ];

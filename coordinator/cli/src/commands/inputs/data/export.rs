@@ -22,6 +22,9 @@ pub(super) struct Args {
     /// Decode the images from the columns of this format [default: the pixels; without them, the kept format with the most bytes].
     #[arg(long)]
     format: Option<NamedFormat>,
+    /// Write the source's own files even if they say where they were taken.
+    #[arg(long)]
+    exif: bool,
     #[command(flatten)]
     output: Output,
 }
@@ -41,6 +44,7 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
             .as_ref()
             .map(|named| named.stored(&base, &arguments.name))
             .transpose()?,
+        arguments.exif,
         &arguments.out,
         &Display::new().stops_on_ctrl_c()?,
     );
