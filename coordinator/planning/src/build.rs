@@ -68,7 +68,7 @@ pub struct Build {
     pub compared: Vec<Strategy>,
     /// The weights from which trainings "from scratch" start.
     pub start: Start,
-    /// Number of independent segments into which the trainings of a bucket are divided.
+    /// Number of independent segments in each round of the chain: see [`crate::methods::chain`].
     pub segments: u16,
     /// Number of buckets that the formats are cut into.
     pub buckets: u16,
